@@ -1,4 +1,4 @@
-"""Bridges to Artemis and RabbitMQ. `cargo xtask ci --only bridges` fetches both, and names their folders in the environment."""
+"""Bridges to Artemis, RabbitMQ 3 and RabbitMQ 4. `cargo xtask ci --only bridges` fetches them, and names them in the environment."""
 
 import json
 import os
@@ -7,13 +7,13 @@ import subprocess
 
 import pytest
 
-from harness import Broker, Client, Line, eventually
+from harness import Broker, Client, Line, eventually, symbol
 from harness.bridges import accepting, await_bridge, await_words, define, gather, listens, shown
 from harness.ports import free_ports
 
 START_S = 180.0
 COUNT = 3_000
-QUEUES = ("there", "back", "good", "small")
+QUEUES = ("there", "back", "good", "small", "large")
 
 
 class Server:
@@ -79,6 +79,10 @@ class Artemis(Server):
 
 
 class RabbitMq(Server):
+    def programs(self):
+        """The directories with Erlang's programs, and RabbitMQ's own."""
+        return os.environ["ERLANG_PATH"], os.environ["RABBITMQ_HOME"]
+
     def __init__(self, folder):
         super().__init__(folder)
         mapper, nodes = free_ports(2)
@@ -95,7 +99,7 @@ class RabbitMq(Server):
         (folder / "plugins").write_text("[rabbitmq_amqp1_0].")
         files = {"MNESIA_BASE": "data", "CONFIG_FILE": "rabbitmq.conf", "ENABLED_PLUGINS_FILE": "plugins", "LOG_BASE": ""}
         self.environment = {
-            "PATH": f"{os.environ['ERLANG_PATH']}:{os.environ['PATH']}", "HOME": str(folder), "ERL_EPMD_PORT": str(mapper),
+            "PATH": f"{self.programs()[0]}:{os.environ['PATH']}", "HOME": str(folder), "ERL_EPMD_PORT": str(mapper),
             "ERL_EPMD_ADDRESS": "127.0.0.1", "RABBITMQ_NODENAME": "test@localhost", "RABBITMQ_DIST_PORT": str(nodes),
             "RABBITMQ_LOGS": "-", "RABBITMQ_CONF_ENV_FILE": "/dev/null",
             **{f"RABBITMQ_{name}": str(folder / file) for name, file in files.items()},
@@ -106,7 +110,7 @@ class RabbitMq(Server):
         return f"/amq/queue/{name}"
 
     def start(self):
-        self.process = self.spawn([f"{os.environ['RABBITMQ_HOME']}/sbin/rabbitmq-server"], **self.environment)
+        self.process = self.spawn([f"{self.programs()[1]}/sbin/rabbitmq-server"], **self.environment)
         self.await_start()
 
     def end(self):
@@ -115,9 +119,43 @@ class RabbitMq(Server):
         self.mapper.wait()
 
 
-@pytest.fixture(scope="module", params=[Artemis, RabbitMq])
+class RabbitMq4(RabbitMq):
+    """Its queues are quorum queues. It also has the stream `events`, a classic queue in the virtual host `prod`, and MQTT."""
+
+    def __init__(self, folder):
+        super().__init__(folder)
+        [self.mqtt_port] = free_ports(1)
+        defined = json.loads((folder / "definitions.json").read_text())
+        for queue in defined["queues"]:
+            queue["arguments"]["x-queue-type"] = "quorum"
+        for name, host, kind in [("events", "/", "stream"), ("inner", "prod", "classic")]:
+            defined["queues"].append({**defined["queues"][0], "name": name, "vhost": host, "arguments": {"x-queue-type": kind}})
+        defined["vhosts"].append({"name": "prod"})
+        defined["permissions"].append({**defined["permissions"][0], "vhost": "prod"})
+        (folder / "definitions.json").write_text(json.dumps(defined))
+        (folder / "plugins").write_text("[rabbitmq_mqtt].")
+        with open(folder / "rabbitmq.conf", "a") as config:
+            config.write(f"mqtt.listeners.tcp.1 = 127.0.0.1:{self.mqtt_port}\n")
+
+    def programs(self):
+        prefix = os.environ["RABBITMQ4_PREFIX"]
+        return f"{prefix}/bin", f"{prefix}/lib/rabbitmq"
+
+    def queue(self, name):
+        return f"/queues/{name}"
+
+
+@pytest.fixture(scope="module")
+def rabbit(tmp_path_factory):
+    yield from running(RabbitMq4(tmp_path_factory.mktemp("server")))
+
+
+@pytest.fixture(scope="module", params=[Artemis, RabbitMq, RabbitMq4])
 def far(request, tmp_path_factory):
-    server = request.param(tmp_path_factory.mktemp("server"))
+    yield from running(request.param(tmp_path_factory.mktemp("server")))
+
+
+def running(server):
     try:
         server.start()
         yield server
@@ -192,15 +230,15 @@ def test_a_message_that_is_fetched_back_is_not_sent_again(near, far):
 
 def test_a_refused_login_or_address_and_a_full_queue_hold_up_no_other(near, far):
     near.queues("good", "in"), near.queues("small", max_delivery_attempts=2)
-    put(near.connect(), "small", map(str, range(8)))
+    put(near.connect(), "small", map(str, range(20)))
     (near.folder / "password").write_text("wrong")
     define(near, far.url, wait=False, auth=near.auth, send=[{"from": name, "to": far.queue(name)} for name in ("small", "good")],
-           fetch=[{"from": far.queue("missing"), "to": "in"}])
+           fetch=[{"from": far.queue("missing"), "to": "in"}], prefetch=4)  # A quorum queue takes a whole burst beyond its limit.
     await_words(near, "refuses the login")
     (near.folder / "password").write_text("guest")
     await_words(near, "amqp:not-found")
     # RabbitMQ 3 has no word for a full queue, and drops the connection.
-    await_words(near, "full" if isinstance(far, Artemis) else "does not take a message of small")
+    await_words(near, {Artemis: "full", RabbitMq: "the server", RabbitMq4: "rejects"}[type(far)])
     put(near.connect(), "good", ["passes"])
     eventually(lambda: near.depth("good", "queues"), 0, START_S)
     empty(far, "good", ["passes"])
@@ -215,8 +253,9 @@ def test_a_refused_login_or_address_and_a_full_queue_hold_up_no_other(near, far)
         dead.update(message.body for message in dead_letters.drain())
         return arrived | dead
 
-    eventually(look, set(map(str, range(8))), START_S)
-    assert not dead or isinstance(far, RabbitMq)
+    eventually(look, set(map(str, range(20))), START_S)
+    assert not dead
+    receiver.client.close()
 
 
 @pytest.mark.parametrize("far", [Artemis], indirect=True)
@@ -230,3 +269,58 @@ def test_a_durable_subscription_with_a_selector_over_websocket(near, far):
         sender.send(f"n is {number}", durable=True, properties={"n": number})
     near.api.must("POST", "bridges", "far", "start")
     assert next(body for body in iter(accepting(near.connect().receiver("in")), None) if body != "probe") == "n is 1"
+
+
+def test_a_full_queue_here_loses_nothing(near, far):
+    near.queues("in", capacity=5)
+    with far.connect() as client:
+        client.sender(far.queue("large"), "queue").send_all([f"{number:<100000}" for number in range(120)], durable=True)
+    define(near, far.url, auth=near.auth, fetch=[{"from": far.queue("large"), "to": "in"}])
+    await_words(near, "'in' is full")
+    receiver = near.connect().receiver("in")
+    assert [int(receiver.accept(1, 60)[0]) for _ in range(120)] == list(range(120))
+    await_bridge(near, fetched_total=120, repeated_total=0)
+
+
+def test_a_full_queue_there_with_a_slow_consumer_makes_no_dead_letter(near, far):
+    near.queues("out")
+    bodies, arrived = [f"slow {number}" for number in range(60)], set()
+    put(near.connect(), "out", bodies)
+    define(near, far.url, wait=False, auth=near.auth, send=[{"from": "out", "to": far.queue("small")}], prefetch=10)
+    await_words(near, "the server")
+    with far.connect() as client:
+        receiver = client.receiver(far.queue("small"), capability="queue")
+        eventually(lambda: arrived.update(receiver.accept(1, 60)) or arrived >= set(bodies), True, START_S)
+    await_bridge(near, waiting=0, given=0, rejected_total=0)
+
+
+def test_a_stream_resumes_where_the_bridge_has_stopped(near, rabbit):
+    near.queues("in", capacity=3), put(near.connect(), "in", "xyz")
+    define(near, rabbit.url, auth=near.auth, fetch=[{"from": "/queues/events", "to": "in"}])
+    await_words(near, "'in' is full")
+    assert near.cli("queue", "purge", "in", "--all").returncode == 0
+    # The first restart comes before any offset is known.
+    for bodies in ("abcde", "fghij", "klmno"):
+        near.stop(), put(rabbit.connect(), "/queues/events", bodies), near.start()
+        with near.connect() as client:
+            receiver = client.receiver("in")
+            assert [receiver.accept(1, 60)[0] for _ in bodies] == list(bodies)
+            client.close()
+        await_bridge(near, fetched_total=5, warning="")
+
+
+def test_messages_that_rabbitmq_refuses_do_not_block_a_rule_to_a_virtual_host(near, rabbit):
+    near.queues("out", "in", "DLQ")
+    sender = near.connect().sender("out")
+    sender.send("user", user_id=b"shop", durable=True), sender.send("annotation", annotations={symbol("plain"): 1}, durable=True)
+    put(near.connect(), "out", "abcde")
+    define(near, rabbit.url, wait=False, auth=near.auth, virtual_host="prod",
+           send=[{"from": "out", "to": "/queues/inner"}], fetch=[{"from": "/queues/inner", "to": "in"}])
+    gather(accepting(near.connect().receiver("in")), "abcde")
+    assert sorted(near.connect().receiver("DLQ").accept(2, 60)) == ["annotation", "user"]
+
+
+def test_rabbitmq_is_reached_over_mqtt_without_the_bridge_bit(near, rabbit):
+    define(near, f"mqtt://127.0.0.1:{rabbit.mqtt_port}", auth=near.auth, protocol="mqtt311", topics=[{"filter": "t", "direction": "out"}])
+    put(near.connect(), "topic://t", ["x"], "topic")
+    await_bridge(near, forwarded_total=1)

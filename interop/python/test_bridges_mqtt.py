@@ -1,5 +1,7 @@
 """Bridges over MQTT 3.1.1 and 5, with Mosquitto as the server."""
 
+import socket
+import ssl
 import subprocess
 
 import pytest
@@ -180,3 +182,107 @@ def test_the_messages_of_an_ordinary_bridge_of_mosquitto_are_stored_as_they_came
     device(far.port).publish("t", "plain", qos=1, retain=True)
     eventually(lambda: broker.depth("t") > 0, True, PATIENCE_S)
     assert "x-opt-bridged-from" not in broker.contents("t")[0].annotations
+
+
+def test_a_session_that_is_lost_while_this_broker_is_down_raises_an_alarm(broker, make_mosquitto):
+    far = make_mosquitto()
+    define(broker, far.url, topics=[{"filter": "t", "direction": "in"}])
+    far.await_subscription("t")
+    device(far.port).publish("t", "x", qos=1)
+    await_bridge(broker, fetched_total=1, session_warning="")
+    broker.restart("stop")
+    await_bridge(broker, state="running", session_warning="")
+    broker.stop(), far.kill(), (far.folder / "mosquitto.db").unlink(missing_ok=True), far.start(), broker.start()
+    eventually(lambda: "BRIDGE_SESSION" in str(broker.api.must("GET", "overview")["alarms"]), True, PATIENCE_S)
+    broker.api.must("POST", "bridges", "far", "start")
+    await_bridge(broker, session_warning="")
+
+
+def test_a_full_queue_here_loses_no_publication(make_broker, make_mosquitto):
+    broker = make_broker('[[channel]]\nname = "t"\ncapacity = 5\nhonour_capacity = true\n')
+    far, bodies = make_mosquitto(), [str(number) for number in range(40)]
+    receiver = broker.connect("reader").receiver("t", name="all", durable=True, capability="topic")
+    define(broker, far.url, topics=[{"filter": "t", "direction": "in"}])
+    far.await_subscription("t")
+    publish_all(device(far.port), "t", bodies)
+    await_words(broker, "full")
+    broker.api.must("PATCH", "channels", "t", body={"capacity": 0})
+    assert [bytes(body).decode() for body in receiver.accept(40, PATIENCE_S)] == bodies
+
+
+def test_two_bridges_of_a_network_send_nothing_back_in_either_direction(make_broker, make_mosquitto):
+    far, a, b = make_mosquitto(), make_broker(name="A"), make_broker(name="B")
+    a.api.must("PUT", "links", "B", body={"to": "B", "address": [b.url]})
+    here, there = device(a.mqtt_port, "t/#"), device(far.port, "t/#")
+    eventually(lambda: a.api.must("GET", "links", "B")["state"], "running")
+    define(a, far.url, server_name="hub", topics=[{"filter": "t/#", "direction": "out"}])
+    define(b, far.url, server_name="hub", topics=[{"filter": "t/#", "direction": "in"}])
+    far.await_subscription("t/#")
+    here.publish("t/1", "ours", qos=1)
+    await_bridge(b, looped_total=1, fetched_total=0)
+    there.publish("t/1", "theirs", qos=1)
+    await_bridge(a, looped_total=1, forwarded_total=1)
+    assert [heard(client)[1] for client in (here, here, there, there)] == ["ours", "theirs"] * 2
+    b.api.must("PATCH", "bridges", "far", body={"fetch_from_network": True})
+    here.publish("t/1", "wanted", qos=1)
+    await_bridge(b, fetched_total=2)
+
+
+@pytest.fixture
+def hub():
+    """A listener on which the test plays the server."""
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        listener.settimeout(PATIENCE_S)
+        yield listener
+
+
+def test_a_hub_that_refuses_the_bridge_bit_and_discards_a_message_gets_it_again(broker, hub):
+    define(
+        broker,
+        f"mqtt://127.0.0.1:{hub.getsockname()[1]}",
+        wait=False,
+        protocol="mqtt311",
+        dead="1s",
+        topics=[{"filter": "t", "direction": "out"}],
+    )
+    device(broker.mqtt_port).publish("t", "payload", qos=1)
+    for level, is_discarded in [(0x84, None), (0x84, None), (4, True), (4, False)]:
+        with hub.accept()[0] as line, line.makefile("rb") as stream:
+            line.settimeout(PATIENCE_S)
+            assert stream.read(stream.read(2)[1])[6] == level
+            if level != 4:
+                continue
+            line.sendall(b"\x20\x02\x00\x00")
+            for _ in range(100):
+                kind, size = stream.read(2)
+                data = stream.read(size)
+                if kind == 0xC0:
+                    line.sendall(b"\xd0\x00")
+                elif kind == 0xE0:
+                    break
+                elif not is_discarded:
+                    line.sendall(b"\x40\x02" + data[3:5])
+                    await_bridge(broker, forwarded_total=1)
+                    break
+            assert kind == (0xE0 if is_discarded else 0x32)
+
+
+def test_a_hub_with_a_public_ca_gets_alpn_certificate_and_password_and_shortens_the_session(make_broker, hub, monkeypatch):
+    broker = make_broker('[tls]\ncertificate = "tls/broker.pem"\nkey = "tls/broker.key"\nca = "tls/ca.pem"\n', start=False)
+    made = broker.shell("""postroad init init.toml --host localhost && mkdir hub && cd hub && postroad init init.toml --host 127.0.0.1 &&
+        openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=plant -keyout key -out certificate &&
+        echo word > password_file""")
+    assert made.returncode == 0, made.stderr
+    files, context = broker.folder / "hub", ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain(files / "tls/broker.pem", files / "tls/broker.key")
+    context.load_verify_locations(files / "certificate"), context.set_alpn_protocols(["x-amzn-mqtt-ca"])
+    context.verify_mode = ssl.CERT_REQUIRED
+    monkeypatch.setenv("SSL_CERT_FILE", str(files / "tls/ca.pem"))
+    auth = {"user": "plant", **{name: str(files / name) for name in ("password_file", "certificate", "key")}}
+    define(
+        broker.start(), f"mqtts://127.0.0.1:{hub.getsockname()[1]}", wait=False, alpn="x-amzn-mqtt-ca", auth=auth, topics=[{"filter": "t"}]
+    )
+    with context.wrap_socket(hub.accept()[0], server_side=True) as line:
+        assert line.selected_alpn_protocol() == "x-amzn-mqtt-ca" and line.recv(4096).endswith(b"plant\x00\x04word")
+        line.sendall(b"\x20\x08\x00\x00\x05\x11\x00\x00\x0e\x10")
+        eventually(lambda: "for 3600 s" in shown(broker)["session_warning"])

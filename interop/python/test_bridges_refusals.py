@@ -103,7 +103,10 @@ def refused(broker):
     return shown(broker)["flows"][0]["refused"]
 
 
-@pytest.mark.parametrize("condition, dead", [("com.microsoft:server-busy", 0), ("amqp:internal-error", 0), ("app:never", 10)])
+@pytest.mark.parametrize("condition, dead", [
+    ("com.microsoft:server-busy", 0), ("amqp:internal-error", 0), ("amqp:unauthorized-access", 0), ("app:never", 0),
+    ("amqp:decode-error", 10),
+])
 def test_a_server_that_rejects_everything_gets_no_whole_backlog(broker, server, condition, dead):
     broker.queues("out")
     broker.connect().sender("out").send_all(range(30), durable=True)

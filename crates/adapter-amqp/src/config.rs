@@ -23,6 +23,8 @@ pub struct AdapterConfig {
     pub broker: String,
     /// The broker's version, for people.
     pub version: String,
+    /// A random id of the broker process, by which commands verify whom they have reached. Empty for none.
+    pub instance: String,
     /// Which SASL mechanisms are offered, and whether a client may come without SASL.
     pub sasl: AcceptSasl,
     /// The largest frame that a client may send, in bytes.
@@ -82,6 +84,7 @@ impl Default for AdapterConfig {
         let limits = Config::default();
         Self {
             broker: String::from("postroad"),
+            instance: String::new(),
             version: String::from(env!("CARGO_PKG_VERSION")),
             sasl: AcceptSasl { anonymous: true, plain: true, skip: true },
             max_frame_size: limits.max_frame_size,
@@ -105,6 +108,9 @@ impl AdapterConfig {
         let mut properties = Fields::new();
         properties.insert("product", "Postroad");
         properties.insert("version", self.version.as_str());
+        if !self.instance.is_empty() {
+            properties.insert("postroad:instance", self.instance.as_str());
+        }
         Config {
             container_id: self.broker.clone(),
             max_frame_size: self.max_frame_size,

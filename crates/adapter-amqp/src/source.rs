@@ -138,6 +138,7 @@ pub(crate) fn read(
         // Durable subscriptions have this mode too.
         browse: source.distribution_mode.as_ref() == Some(&distribution_mode::COPY)
             && (is_queue || source.durable == TerminusDurability::None),
+        must_exist: source.capabilities.iter().any(|it| it.as_str() == "postroad:must-exist"),
         presettled: attach.snd_settle_mode == SenderSettleMode::Settled,
         durable,
         if_other: if_other(attach.properties.as_ref())?,

@@ -71,6 +71,13 @@ impl<'a> Trail<'a> {
         !self.0.is_empty() && [address, ANYWHERE].iter().any(|address| self.has(&topic(address, server)))
     }
 
+    /// Whether the message has left this topic at a server or broker for which `is_meant` holds.
+    #[must_use]
+    pub fn has_left_topic(self, address: &str, is_meant: impl Fn(&str) -> bool) -> bool {
+        let prefix = topic(address, "");
+        self.0.split('|').filter_map(|place| place.strip_prefix(&prefix)).any(is_meant)
+    }
+
     /// The trail with one more place.
     #[must_use]
     pub fn with(self, place: &str) -> String {

@@ -16,6 +16,8 @@ pub struct BridgeView {
     pub reason: String,
     /// The latest trouble with a single message, else empty. It stays until the bridge is started or altered.
     pub warning: String,
+    /// MQTT: how the server has shortened or lost the session, else empty. It stays until the bridge is started or altered.
+    pub session_warning: String,
     /// Milliseconds until the next call, if one is planned.
     pub next_call_in_ms: Option<u64>,
     /// Messages that the server was not sent.

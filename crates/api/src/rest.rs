@@ -112,6 +112,8 @@ pub struct Session {
     /// Whether everybody is let in.
     pub open: bool,
     pub amqp: Vec<Port>,
+    /// A random id of the broker process. Its AMQP listeners state the same id.
+    pub instance: String,
 }
 
 /// The caller's rights for the broker, or for one queue or topic.

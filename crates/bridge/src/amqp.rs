@@ -1,7 +1,7 @@
 //! AMQP 1.0 in the client's role. Each flow has a session of its own, because some servers end the session of a link that fails.
 
 use crate::setup::Setup;
-use crate::wire::{Heard, Loss, Outcome, Receipt, Ticket, Wire};
+use crate::wire::{Failure, Heard, Loss, Outcome, Receipt, Ticket, Wire};
 use bytes::{Bytes, BytesMut};
 use postroad_adapter::trail::{self, Trail};
 use postroad_amqp::{
@@ -9,7 +9,7 @@ use postroad_amqp::{
     SessionOptions,
 };
 use postroad_amqp_codec::error::condition;
-use postroad_amqp_codec::message::{Header, Sections, write_message_annotations};
+use postroad_amqp_codec::message::{Header, Sections, ValueRef, find_in_map, write_message_annotations};
 use postroad_amqp_codec::performative::{Attach, DeliveryTag, Open, Role, SenderSettleMode};
 use postroad_amqp_codec::state::{self, DeliveryState};
 use postroad_amqp_codec::terminus::{
@@ -18,10 +18,10 @@ use postroad_amqp_codec::terminus::{
 use postroad_amqp_codec::value::Described;
 use postroad_amqp_codec::{AmqpError, Encode, Fields, Symbol, Value};
 use postroad_engine_api::Delivery;
-use postroad_model::definition::{BridgeRule, DestinationKind};
-use postroad_model::message::Incoming;
+use postroad_model::definition::{BridgeRule, DestinationKind, FetchPosition};
+use postroad_model::message::{Incoming, Message};
 use postroad_wire::Output;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// The descriptor of the selector filter, `apache.org:selector-filter:string`.
@@ -32,20 +32,8 @@ const EXCESS_CREDIT: u32 = 10_000;
 const MOST_LEFT: u64 = 100;
 /// Bytes of answers that the server has not read, from which on nothing more is read.
 const CLOGGED_FROM: usize = 1 << 20;
-/// Conditions that are about the address or the server, so that the same message may be taken later.
-const PASSING: [Symbol; 11] = [
-    Symbol::from_static("com.microsoft:server-busy"),
-    Symbol::from_static("com.microsoft:timeout"),
-    condition::INTERNAL_ERROR,
-    condition::RESOURCE_LIMIT_EXCEEDED,
-    condition::UNAUTHORIZED_ACCESS,
-    condition::NOT_ALLOWED,
-    condition::NOT_FOUND,
-    condition::RESOURCE_DELETED,
-    condition::RESOURCE_LOCKED,
-    condition::CONNECTION_FORCED,
-    condition::DETACH_FORCED,
-];
+/// The name and descriptor of the filter that says where a RabbitMQ stream is read.
+const STREAM_OFFSET: &str = "rabbitmq:stream-offset-spec";
 
 /// A link at the server.
 #[derive(Debug)]
@@ -64,6 +52,8 @@ struct Link {
     is_too_large: bool,
     /// Fetching: deliveries that can't be used. They stay unsettled, and so at the server.
     left: u64,
+    /// Fetching: the stream offset that was asked for, until the first message has come.
+    resumes_at: Option<u64>,
 }
 
 /// A connection to an AMQP server.
@@ -73,9 +63,13 @@ pub(crate) struct Amqp {
     connection: Connection,
     /// The server's name in trails.
     server: String,
+    /// The names of the brokers in this network.
+    network: BTreeSet<String>,
     /// The link of each flow.
     links: Vec<Option<Link>>,
     attaches: u64,
+    /// Whether the server is RabbitMQ 4 or later, where any queue may be a stream. `None` if it names no product.
+    has_streams: Option<bool>,
     events: Vec<Heard>,
     front: Vec<u8>,
 }
@@ -87,7 +81,12 @@ impl Amqp {
         properties.insert("product", "Postroad");
         let config = Config {
             container_id: setup.client_id(),
-            hostname: Some(setup.host.clone()),
+            hostname: Some(
+                settings
+                    .virtual_host
+                    .as_ref()
+                    .map_or_else(|| setup.host.clone(), |name| format!("vhost:{name}")),
+            ),
             idle_timeout_ms: Some(settings.dead),
             open_timeout_ms: Some(settings.dead),
             excess_credit: EXCESS_CREDIT,
@@ -99,6 +98,8 @@ impl Amqp {
             server: setup.foreign_server(),
             links: settings.send.iter().chain(&settings.fetch).map(|_| None).collect(),
             attaches: 0,
+            has_streams: None,
+            network: BTreeSet::new(),
             events: Vec::new(),
             front: Vec::new(),
             setup,
@@ -119,7 +120,11 @@ impl Amqp {
                     let _ = self.connection.refuse_attach(link, error);
                 }
                 Event::Close { error } => {
-                    self.events.push(Heard::Ended(loss("the server closed the connection", error.as_ref())));
+                    let mut loss = loss("the server closed the connection", error.as_ref());
+                    loss.failure = loss
+                        .failure
+                        .map(|it| if it == Failure::Invalid { it } else { Failure::Disconnected });
+                    self.events.push(Heard::Ended(loss));
                 }
                 Event::Failed(error) => self.events.push(Heard::Ended(Loss::plain(failure(&error)))),
                 Event::End { session, error } => {
@@ -171,6 +176,8 @@ impl Amqp {
         if property("product").and_then(Value::as_str) == Some("Postroad") {
             self.server.clone_from(&open.container_id);
         }
+        let is_old = property("version").and_then(Value::as_str).is_some_and(|it| it.starts_with("3."));
+        self.has_streams = property("product").and_then(Value::as_str).map(|it| it == "RabbitMQ" && !is_old);
         // The close with the reason follows.
         if property("amqp:connection-establishment-failed").is_none() {
             self.events.push(Heard::Opened);
@@ -191,7 +198,11 @@ impl Amqp {
         let is_accepted = match &attach.source {
             _ if sends => attach.target.is_some(),
             Some(source)
-                if rule.selector().is_some() && source.filter.as_ref().is_none_or(Fields::is_empty) =>
+                if rule.selector().is_some()
+                    && source
+                        .filter
+                        .as_ref()
+                        .is_none_or(|all| all.len() == usize::from(all.get(STREAM_OFFSET).is_some())) =>
             {
                 return self.lose(Some(flow), Loss::plain("the server does not apply selectors"));
             }
@@ -210,19 +221,20 @@ impl Amqp {
         let Some(flow) = self.flow_where(|it| it.id == id) else { return };
         let outcome = match state {
             Some(DeliveryState::Accepted) => Outcome::Confirmed,
-            Some(DeliveryState::Rejected { error }) => match loss("the server rejects it", error.as_ref()) {
-                Loss { reason, may_be_message: true } => Outcome::Rejected(reason),
-                Loss { reason, .. } => {
-                    Outcome::Deferred(reason.replacen("rejects it", "refuses messages", 1))
-                }
-            },
+            Some(DeliveryState::Rejected { error }) => {
+                let Loss { reason, failure } = loss("the server rejects it", error.as_ref());
+                Outcome::Failed(failure.unwrap_or(Failure::Busy), reason)
+            }
             Some(DeliveryState::Modified { undeliverable_here: true, .. }) => {
-                Outcome::Rejected("the server calls it undeliverable".into())
+                Outcome::Failed(Failure::Denied, "the server calls it undeliverable".into())
             }
             Some(DeliveryState::Released | DeliveryState::Modified { .. }) => {
-                Outcome::Deferred("the server gives messages back".into())
+                Outcome::Failed(Failure::Unexplained, "the server gives messages back".into())
             }
-            _ if settled => Outcome::Deferred("the server settles messages without accepting them".into()),
+            _ if settled => Outcome::Failed(
+                Failure::Unexplained,
+                "the server settles messages without accepting them".into(),
+            ),
             _ => return,
         };
         if !settled {
@@ -265,7 +277,7 @@ impl Amqp {
                     let reason = format!(
                         "{MOST_LEFT} messages can't be used, and stay at the server. The last one: {why}"
                     );
-                    return self.lose(Some(flow), Loss::plain(reason));
+                    return self.events.push(Heard::Stalled(flow, reason));
                 }
                 self.events
                     .push(Heard::Warning(format!("a message of {} stays at the server: {why}", rule.from)));
@@ -273,13 +285,17 @@ impl Amqp {
             // Only a copy may be dropped. The message of a queue is stored, and its trail keeps it from going back.
             Ok(message)
                 if rule.kind == DestinationKind::Topic
-                    && Trail::of(&message.message).has(&trail::topic(rule.target(), &self.setup.broker)) =>
+                    && Trail::of(&message.message)
+                        .has_left_topic(rule.target(), |at| self.network.contains(at)) =>
             {
                 let receipt = (link.attach, number);
                 self.confirm(flow, receipt);
                 self.events.push(Heard::Looped);
             }
             Ok(mut message) => {
+                self.events.extend(
+                    link.resumes_at.take().and_then(|asked| stream_gap(rule, asked, &message.message)),
+                );
                 trail::mark(&mut message.message, &place_there(rule, &rule.from, &self.server));
                 let (receipt, is_repeated) = ((link.attach, number), is_redelivered(&whole));
                 self.events.push(Heard::Message { flow, receipt, message: Box::new(message), is_repeated });
@@ -303,11 +319,14 @@ impl Amqp {
         }
     }
 
-    fn try_attach(&mut self, flow: usize) -> Result<Link, ApiMisuse> {
+    fn try_attach(&mut self, flow: usize, position: Option<FetchPosition>) -> Result<Link, ApiMisuse> {
+        let position =
+            position.filter(|it| self.has_streams.unwrap_or(matches!(it, FetchPosition::Offset(_))));
         let session = self.connection.begin(SessionOptions::default())?;
-        let id = self.connection.attach(session, attach_of(&self.setup, flow)).inspect_err(|_| {
-            let _ = self.connection.end(session, None);
-        })?;
+        let id =
+            self.connection.attach(session, attach_of(&self.setup, flow, position)).inspect_err(|_| {
+                let _ = self.connection.end(session, None);
+            })?;
         self.attaches += 1;
         let (tickets, pieces) = (BTreeMap::new(), BytesMut::new());
         Ok(Link {
@@ -320,6 +339,7 @@ impl Amqp {
             pieces,
             is_too_large: false,
             left: 0,
+            resumes_at: if let Some(FetchPosition::Offset(offset)) = position { Some(offset) } else { None },
         })
     }
 }
@@ -339,7 +359,7 @@ fn place_there(rule: &BridgeRule, address: &str, server: &str) -> String {
     }
 }
 
-fn attach_of(setup: &Setup, flow: usize) -> Attach {
+fn attach_of(setup: &Setup, flow: usize, position: Option<FetchPosition>) -> Attach {
     let (rule, sends) = rule_of(setup, flow);
     let is_topic = rule.kind == DestinationKind::Topic;
     let capabilities = vec![Symbol::from_static(if is_topic { "topic" } else { "queue" })];
@@ -366,6 +386,18 @@ fn attach_of(setup: &Setup, flow: usize) -> Attach {
                 .get_or_insert_default()
                 .insert("jms-selector", Value::Described(Box::new(described)));
         }
+        if let Some(position) = position {
+            let value = match position {
+                FetchPosition::Since(time) => Value::Timestamp(time.cast_signed()),
+                FetchPosition::Offset(offset) => Value::Ulong(offset),
+            };
+            let described =
+                Described { descriptor: Value::Symbol(Symbol::from_static(STREAM_OFFSET)), value };
+            source
+                .filter
+                .get_or_insert_default()
+                .insert(STREAM_OFFSET, Value::Described(Box::new(described)));
+        }
         // The name of the link is that of the durable subscription.
         (Role::Receiver, if is_topic { rule.from.clone() } else { format!("fetch {flow}") })
     };
@@ -384,7 +416,38 @@ fn loss(what: &str, error: Option<&AmqpError>) -> Loss {
             )
         },
     );
-    Loss { reason, may_be_message: error.is_none_or(|error| !PASSING.contains(&error.condition)) }
+    let failure = match error.map_or("", |error| error.condition.as_str()) {
+        "amqp:connection:forced" | "amqp:link:detach-forced" | "amqp:resource-deleted" => None,
+        "amqp:link:message-size-exceeded" | "amqp:decode-error" | "amqp:invalid-field" => {
+            Some(Failure::Invalid)
+        }
+        "amqp:resource-limit-exceeded"
+        | "amqp:resource-locked"
+        | "amqp:link:transfer-limit-exceeded"
+        | "com.microsoft:server-busy"
+        | "com.microsoft:timeout" => Some(Failure::Busy),
+        "amqp:unauthorized-access" | "amqp:not-allowed" | "amqp:not-implemented" => Some(Failure::Denied),
+        _ => Some(Failure::Unexplained),
+    };
+    Loss { reason, failure }
+}
+
+/// The offset of a message in a RabbitMQ stream.
+pub(crate) fn stream_offset(message: &Message) -> Option<u64> {
+    match find_in_map(message.annotations()?, "x-stream-offset")? {
+        ValueRef::Uint(offset) => Some(offset),
+        ValueRef::Int(offset) => offset.try_into().ok(),
+        _ => None,
+    }
+}
+
+/// A warning if a stream does not resume at the offset that was asked for.
+fn stream_gap(rule: &BridgeRule, asked: u64, first: &Message) -> Option<Heard> {
+    let offset = stream_offset(first).filter(|offset| *offset != asked && rule.selector().is_none())?;
+    Some(Heard::Warning(format!(
+        "the stream {} resumes at offset {offset} instead of {asked}: it may have been truncated or recreated",
+        rule.from
+    )))
 }
 
 fn failure(error: &Error) -> String {
@@ -437,13 +500,18 @@ impl Wire for Amqp {
         self.connection.handle_deadline(now);
     }
 
-    fn attach(&mut self, flow: usize, _: bool) {
-        match self.try_attach(flow) {
+    fn attach(&mut self, flow: usize, _: bool, position: Option<FetchPosition>) {
+        match self.try_attach(flow, position) {
             Ok(link) => self.links[flow] = Some(link),
             Err(error) => self
                 .events
                 .push(Heard::Detached(flow, Loss::plain(format!("no link can be attached: {error}")))),
         }
+    }
+
+    fn set_network(&mut self, brokers: BTreeSet<String>) {
+        self.network = brokers;
+        self.network.insert(self.setup.broker.clone());
     }
 
     fn detach(&mut self, flow: usize) {
@@ -463,8 +531,7 @@ impl Wire for Amqp {
         let Some(link) = self.links[flow].as_mut().filter(|link| link.count < link.limit) else {
             return false;
         };
-        let ((rule, _), message, ticket) =
-            (rule_of(&self.setup, flow), &delivery.message, Ticket::of(delivery));
+        let ((rule, _), message, ticket) = (rule_of(&self.setup, flow), &delivery.message, delivery.tag);
         let topic = delivery.annotations.topic.as_deref();
         let here = match is_of_queue {
             true => trail::queue(&rule.from, &self.setup.broker),
@@ -501,7 +568,7 @@ impl Wire for Amqp {
                 self.events.push(Heard::Outcome(
                     flow,
                     ticket,
-                    Outcome::Rejected("it is larger than the server takes".into()),
+                    Outcome::Failed(Failure::Invalid, "it is larger than the server takes".into()),
                 ));
             }
             // The link or its credit is gone, which an event says.
@@ -514,7 +581,9 @@ impl Wire for Amqp {
         let Some(link) = &mut self.links[flow] else { return };
         let (limit, unused) = (link.count + room, link.limit.saturating_sub(link.count));
         // New credit comes when half is used up, not with each message.
-        if limit > link.limit + unused && self.connection.flow_receiver(link.id, limit, false).is_ok() {
+        if (limit > link.limit + unused || limit < link.limit)
+            && self.connection.flow_receiver(link.id, limit, false).is_ok()
+        {
             link.limit = limit;
         }
     }

@@ -1,19 +1,19 @@
 //! One connection of a bridge: it hands the events of the protocol and the effects of the engine to its flows, and ends in order.
 
 use crate::amqp::Amqp;
-use crate::inflow::Inflow;
+use crate::inflow::{Inflow, Inlet};
 use crate::mqtt::Mqtt;
-use crate::outflow::Outflow;
+use crate::outflow::{Outflow, UNANSWERED};
 use crate::setup::{FlowStatus, Setup, SharedStatus};
 use crate::timer::Timer;
-use crate::wire::{Heard, Loss, Wire};
+use crate::wire::{Failure, Heard, Loss, Wire};
 use bytes::{Buf, BytesMut};
 use postroad_adapter::ProtocolAdapter;
 use postroad_api::{BridgeCounters, LinkState};
 use postroad_engine_api::{
-    BRIDGE_PROTOCOL, BridgeRequest, Client, Command, ConnId, Effect, LinkNo, Publication,
+    BRIDGE_PROTOCOL, BridgeNews, BridgeRequest, Client, Command, ConnId, Effect, LinkNo, Publication,
 };
-use postroad_model::definition::{BRIDGE_CLIENT, BridgeProtocol};
+use postroad_model::definition::{BRIDGE_CLIENT, BridgeProtocol, BridgeSettings, DestinationKind};
 use postroad_model::login::{Farewell, Login, LoginRequest};
 use postroad_wire::{Outgoing, Output};
 use std::cell::Cell;
@@ -24,7 +24,7 @@ pub(crate) const FLOW_BYTES: usize = 8 << 20;
 /// Bytes of fetched messages that are not stored yet, from which on nothing more is read.
 const CLOGGED_FROM: usize = 64 << 20;
 /// Milliseconds between two looks at flows that have no timer.
-const TICK_MS: u64 = 1_000;
+pub(crate) const TICK_MS: u64 = 1_000;
 /// Milliseconds that a stop waits for the outcomes of messages under way, and then for the server's goodbye.
 const PATIENCE_MS: u64 = 2_000;
 /// The low bits of a link's number are its flow. The others tell attaches apart.
@@ -41,6 +41,10 @@ pub(crate) struct Context {
     /// Commands that the engine has yet to get.
     pub(crate) commands: Vec<Command>,
     pub(crate) counters: BridgeCounters,
+    /// The latest time that it was told.
+    pub(crate) now: u64,
+    /// When output last waited for the socket. The server cannot answer what it has not received.
+    pub(crate) writing_at: u64,
     status: SharedStatus,
     attaches: u32,
     has_warned: bool,
@@ -75,6 +79,25 @@ impl Context {
     }
 }
 
+fn inlets(settings: &BridgeSettings) -> Vec<Inlet> {
+    // A bridge has rules of only one protocol.
+    let queues = settings.fetch.iter().zip(settings.position_keys()).map(|(rule, key)| Inlet {
+        from: rule.from.clone(),
+        to: Some(rule.target().to_owned()),
+        key,
+        rate: rule.rate,
+        subscribes: rule.kind == DestinationKind::Topic,
+    });
+    let topics = settings.topics_in().zip(settings.position_keys()).map(|(topics, key)| Inlet {
+        from: topics.remote(),
+        to: None,
+        key,
+        rate: topics.rate,
+        subscribes: true,
+    });
+    queues.chain(topics).collect()
+}
+
 /// A text that may have a server's words, on one short line.
 fn harmless(mut text: String) -> String {
     text.truncate(text.floor_char_boundary(LONGEST_REASON));
@@ -103,9 +126,10 @@ pub struct Bridge {
     /// The flow that has last sent first.
     first: usize,
     outgoing: Outgoing,
-    /// The latest time that it was told, and when it has looked at its flows.
-    now: u64,
+    /// When it has last asked the engine for changes.
     ticked: u64,
+    /// The version of the network's broker names that the wire has.
+    network: Option<u64>,
     reason: Option<String>,
     is_unread: Cell<bool>,
 }
@@ -116,42 +140,62 @@ impl Bridge {
     pub fn new(conn: ConnId, setup: Setup, status: SharedStatus, now: u64) -> Self {
         let (setup, mut known) = (Arc::new(setup), status.lock());
         let settings = &setup.settings;
-        let fetched = settings.fetch.iter().map(|rule| (rule.from.clone(), Some(rule.target().to_owned())));
-        let sources: Vec<_> =
-            fetched.chain(settings.topics_in().map(|topics| (topics.remote(), None))).collect();
+        let sources = inlets(settings);
         let outlets = settings.outlets();
         let sending = outlets.len();
         known.flows.resize_with(sending + sources.len(), FlowStatus::default);
-        let outflows =
-            (0..).zip(outlets).map(|(flow, outlet)| Outflow::new(flow, outlet, &known.flows[flow]));
+        let rates = settings.send.iter().map(|rule| rule.rate).chain(settings.topics_out().map(|it| it.rate));
+        let outflows = (0..)
+            .zip(outlets)
+            .zip(rates)
+            .map(|((flow, outlet), rate)| Outflow::new(flow, outlet, rate, &mut known.flows[flow]))
+            .collect();
         let inflows = (sending..)
             .zip(sources)
-            .map(|(flow, (from, to))| Inflow::new(flow, from, to, &known.flows[flow]));
-        let (outflows, inflows, counters) = (outflows.collect(), inflows.collect(), known.counters);
+            .map(|(flow, inlet)| Inflow::new(flow, inlet, &known.flows[flow]))
+            .collect();
+        let counters = known.counters;
+        let bridge_bit = known.bridge_bit.is_set();
         drop(known);
         let wire: Box<dyn Wire> = match settings.speaks() {
             BridgeProtocol::Amqp => Box::new(Amqp::new(Arc::clone(&setup), now)),
-            BridgeProtocol::Mqtt5 | BridgeProtocol::Mqtt311 => Box::new(Mqtt::new(Arc::clone(&setup), now)),
+            BridgeProtocol::Mqtt5 | BridgeProtocol::Mqtt311 => {
+                Box::new(Mqtt::new(Arc::clone(&setup), bridge_bit, now))
+            }
         };
         let (id, address) = (format!("{BRIDGE_CLIENT}{}", setup.name), setup.address.clone());
         let client = Client { user: id.clone(), id, address, protocol: BRIDGE_PROTOCOL, sole: false };
-        let commands = vec![Command::Connect { conn, client }];
+        let commands = vec![
+            Command::Connect { conn, client },
+            Command::Bridge { conn, ask: Box::new(BridgeRequest::Network { known: None }) },
+        ];
         Self {
-            cx: Context { conn, setup, wire, commands, counters, status, attaches: 0, has_warned: false },
+            cx: Context {
+                conn,
+                setup,
+                wire,
+                commands,
+                counters,
+                now,
+                writing_at: 0,
+                status,
+                attaches: 0,
+                has_warned: false,
+            },
             stage: Stage::Opening,
             outflows,
             inflows,
             first: 0,
             outgoing: Outgoing::default(),
-            now,
             ticked: now,
+            network: None,
             reason: None,
             is_unread: Cell::new(false),
         }
     }
 
     fn given(&self) -> usize {
-        self.outflows.iter().map(|flow| flow.given).sum()
+        self.outflows.iter().map(Outflow::given).sum()
     }
 
     const fn is_over(&self) -> bool {
@@ -177,16 +221,13 @@ impl Bridge {
                 self.stage = Stage::Open;
                 tracing::info!(bridge = cx.setup.name, server = cx.setup.address, "bridge connected");
                 let mut status = cx.status.lock();
-                (status.state, status.since, status.reason) = (LinkState::Running, self.now, String::new());
+                (status.state, status.since, status.reason) = (LinkState::Running, cx.now, String::new());
+                status.bridge_bit.login_succeeded();
             }
             Heard::Opened => {}
             Heard::Attached(flow) if flow < sending => self.outflows[flow].attached(cx),
-            Heard::Attached(flow) => self.inflows[flow - sending].attached(),
-            Heard::Detached(flow, loss) if flow < sending => {
-                let outflow = &mut self.outflows[flow];
-                outflow.suspect(&loss, outflow.given == 1, cx);
-                outflow.fail(loss.reason, cx);
-            }
+            Heard::Attached(flow) => self.inflows[flow - sending].attached(cx),
+            Heard::Detached(flow, loss) if flow < sending => self.outflows[flow].detached(loss, cx),
             Heard::Detached(flow, loss) => self.inflows[flow - sending].detached(loss.reason, cx),
             Heard::Outcome(flow, ticket, outcome) => self.outflows[flow].answered(ticket, outcome, cx),
             Heard::Message { flow, receipt, message, is_repeated } => {
@@ -195,6 +236,21 @@ impl Bridge {
             }
             Heard::Looped => cx.counters.looped_total += 1,
             Heard::Warning(text) => cx.warn(text),
+            Heard::Stalled(flow, reason) => self.inflows[flow - sending].stall = harmless(reason),
+            Heard::Session(text) => {
+                let mut status = cx.status.lock();
+                // An earlier loss must stay visible.
+                if !status.session_warning.contains(&text) {
+                    tracing::warn!(
+                        bridge = cx.setup.name,
+                        reason = text,
+                        "the MQTT session of a bridge was shortened or lost"
+                    );
+                    let earlier = &status.session_warning;
+                    status.session_warning =
+                        harmless(if earlier.is_empty() { text } else { format!("{text}; {earlier}") });
+                }
+            }
             Heard::Ended(loss) => self.end(&loss),
         }
     }
@@ -204,19 +260,23 @@ impl Bridge {
         self.hear();
         while self.stage == Stage::Open {
             // A suspect message crosses alone, so that it is the only possible cause of a lost connection.
+            let mut has_skipped = false;
             match self.outflows.iter().position(|flow| flow.probes(&self.cx)) {
                 Some(_) if self.given() > 0 => {}
-                Some(flow) => self.outflows[flow].send(1, &mut self.cx),
+                Some(flow) => has_skipped = self.outflows[flow].send(true, &mut self.cx),
                 None => {
                     // The flows of MQTT share one window, so each is the first in its turn.
                     self.first = (self.first + 1) % self.outflows.len().max(1);
                     let (later, sooner) = self.outflows.split_at_mut(self.first);
-                    sooner.iter_mut().chain(later).for_each(|flow| flow.send(usize::MAX, &mut self.cx));
+                    sooner
+                        .iter_mut()
+                        .chain(later)
+                        .for_each(|flow| has_skipped |= flow.send(false, &mut self.cx));
                 }
             }
             self.inflows.iter_mut().for_each(|flow| flow.flush(&mut self.cx));
             // A message that was answered without the server may have made room for the next one.
-            if !self.hear() {
+            if !self.hear() && !has_skipped {
                 break;
             }
         }
@@ -240,15 +300,53 @@ impl Bridge {
         if self.is_over() {
             return;
         }
-        let (is_alone, mut has_culprit) = (self.given() == 1, false);
+        let mut has_culprit = self.reason.as_deref() == Some(UNANSWERED);
         for flow in &mut self.outflows {
-            has_culprit |= flow.suspect(loss, is_alone, &mut self.cx);
+            has_culprit |= flow.blame(loss, &mut self.cx);
             flow.leave(&mut self.cx);
         }
-        self.cx.status.lock().has_culprit = has_culprit;
+        let mut status = self.cx.status.lock();
+        status.has_culprit = has_culprit;
+        if self.stage == Stage::Opening {
+            status.bridge_bit.login_failed();
+        }
+        self.outflows.iter_mut().zip(&mut status.flows).for_each(|(flow, status)| flow.save(status));
+        drop(status);
         self.reason.get_or_insert_with(|| harmless(loss.reason.clone()));
         self.stage = Stage::Closing(Timer::After(PATIENCE_MS));
         self.cx.wire.close();
+    }
+
+    fn tick(&mut self, now: u64, is_new_second: bool) {
+        let cx = &mut self.cx;
+        if is_new_second {
+            cx.ask(BridgeRequest::Network { known: self.network });
+            self.inflows.iter().for_each(|flow| flow.refresh_credit(cx));
+        }
+        let mut is_overdue = false;
+        for flow in &mut self.outflows {
+            is_overdue |= flow.expire_unanswered(cx);
+        }
+        // MQTT allows a message to be sent again only on a new connection.
+        if is_overdue && cx.setup.settings.speaks() != BridgeProtocol::Amqp {
+            return self.stop(UNANSWERED);
+        }
+        self.outflows.iter_mut().for_each(|flow| flow.tick(now, cx));
+        self.inflows.iter_mut().for_each(|flow| flow.tick(now, cx));
+    }
+
+    fn learn(&mut self, news: BridgeNews) {
+        match news {
+            BridgeNews::Network { version, brokers } => {
+                self.network = Some(version);
+                self.cx.wire.set_network(brokers.into_iter().collect());
+            }
+            BridgeNews::Position { link, position } => {
+                if let (_, Some(inflow), _) = self.flows_at(link) {
+                    inflow.position.get_or_insert(position);
+                }
+            }
+        }
     }
 
     fn report(&self) {
@@ -278,7 +376,7 @@ impl Bridge {
 
 impl ProtocolAdapter for Bridge {
     fn input(&mut self, now_ms: u64, bytes: &mut BytesMut, _: &mut Vec<Command>) {
-        self.now = now_ms;
+        self.cx.now = now_ms;
         self.cx.wire.input(now_ms, bytes);
         self.hear();
     }
@@ -316,6 +414,7 @@ impl ProtocolAdapter for Bridge {
             Effect::LinkRefused { link, refusal, .. } | Effect::DetachLink { link, refusal, .. } => {
                 self.refused(link, &refusal.message);
             }
+            Effect::Bridge { news, .. } => self.learn(*news),
             Effect::HangUp { refusal, .. } | Effect::ConnectRefused { refusal, .. } => {
                 self.stop(&refusal.message);
             }
@@ -328,13 +427,18 @@ impl ProtocolAdapter for Bridge {
         self.report();
         commands.append(&mut self.cx.commands);
         // Each flow bounds its own bytes, so that one which is stuck holds up no other.
-        if !out.has_remaining() {
+        if out.has_remaining() {
+            self.cx.writing_at = self.cx.now;
+        } else {
             self.outgoing.polled(0);
             commands.extend(
                 self.outgoing.take_written().map(|bytes| Command::Written { conn: self.cx.conn, bytes }),
             );
         }
-        self.cx.wire.output(out);
+        // A session's backlog follows the login at once, and loops are detected by the network's names.
+        if self.network.is_some() {
+            self.cx.wire.output(out);
+        }
     }
 
     fn is_clogged(&self) -> bool {
@@ -348,8 +452,8 @@ impl ProtocolAdapter for Bridge {
     fn next_deadline(&self) -> Option<u64> {
         let own = match self.stage {
             Stage::Open => {
-                let sending = self.outflows.iter().filter_map(Outflow::next_deadline);
-                sending.chain(self.inflows.iter().filter_map(Inflow::next_deadline)).min()
+                let sending = self.outflows.iter().filter_map(|flow| flow.next_deadline(self.cx.now));
+                sending.chain(self.inflows.iter().filter_map(|flow| flow.next_deadline(self.cx.now))).min()
             }
             Stage::Stopping(timer) | Stage::Closing(timer) => Some(timer.deadline()),
             Stage::Opening => None,
@@ -359,17 +463,18 @@ impl ProtocolAdapter for Bridge {
     }
 
     fn deadline(&mut self, now_ms: u64, _: &mut Vec<Command>) {
-        (self.now, self.ticked) = (now_ms, now_ms);
+        self.cx.now = now_ms;
+        let is_new_second = now_ms >= self.ticked + TICK_MS;
+        if is_new_second {
+            self.ticked = now_ms;
+        }
         self.cx.wire.deadline(now_ms);
         self.hear();
         if self.cx.status.lock().is_stopping {
             self.stop("the bridge was stopped or altered");
         }
         match &mut self.stage {
-            Stage::Open => {
-                self.outflows.iter_mut().for_each(|flow| flow.tick(now_ms, &mut self.cx));
-                self.inflows.iter_mut().for_each(|flow| flow.tick(now_ms, &mut self.cx));
-            }
+            Stage::Open => self.tick(now_ms, is_new_second),
             Stage::Stopping(timer) => {
                 if timer.is_over(now_ms) {
                     self.end(&Loss::plain(""));
@@ -411,7 +516,7 @@ impl ProtocolAdapter for Bridge {
             Stage::Opening => {
                 Loss::plain(format!("{reason} before the login was answered: check protocol, port and TLS"))
             }
-            _ => Loss { reason, may_be_message: true },
+            _ => Loss { reason, failure: Some(Failure::Disconnected) },
         };
         self.end(&loss);
     }

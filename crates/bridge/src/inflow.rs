@@ -1,15 +1,32 @@
-//! A rule that fetches: a flow from the server, and a producer here. MQTT can't give a message back, so a message that finds no
-//! room waits here, unconfirmed, and is published again. AMQP gets them back when they take much memory.
+//! A rule that fetches: a flow from the server, and a producer here. The server gets credit only for what the store can take.
+//! A message that finds no capacity all the same waits here, unconfirmed. It is never released: servers count that as a failed delivery.
 
 use crate::bridge::{Context, FLOW_BYTES};
 use crate::setup::FlowStatus;
-use crate::timer::Timer;
+use crate::timer::{Pacer, Timer};
 use crate::wire::Receipt;
 use postroad_engine_api::{BridgeRequest, Command, Delivery, LinkNo, ProducerKey, ProducerTarget};
 use postroad_model::address::Address;
+use postroad_model::definition::FetchPosition;
 use postroad_model::message::Incoming;
 use postroad_model::report::ReportOptions;
 use std::collections::VecDeque;
+
+/// The credit while the size of the messages is unknown.
+const FIRST_CREDIT: usize = 16;
+
+/// The settings of a rule that fetches.
+#[derive(Debug)]
+pub(crate) struct Inlet {
+    pub(crate) from: String,
+    /// The address here; `None` if each message names its topic.
+    pub(crate) to: Option<String>,
+    /// The key of its stored position.
+    pub(crate) key: String,
+    pub(crate) rate: Option<u32>,
+    /// The server keeps messages for it only once it has attached.
+    pub(crate) subscribes: bool,
+}
 
 /// The state of the flow at the server, or of the producer here.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,9 +42,16 @@ enum End {
 #[derive(Debug)]
 pub(crate) struct Inflow {
     flow: usize,
-    from: String,
-    /// The address here; `None` if each message names its topic.
-    to: Option<String>,
+    inlet: Inlet,
+    /// Where the next attach resumes.
+    pub(crate) position: Option<FetchPosition>,
+    pacer: Pacer,
+    /// Bytes of the largest recent message.
+    largest: Option<usize>,
+    /// The store has refused the first pending message.
+    is_blocked: bool,
+    /// Why the server's link gets no more credit, else empty.
+    pub(crate) stall: String,
     far: End,
     near: End,
     was_attached: bool,
@@ -47,11 +71,15 @@ pub(crate) struct Inflow {
 }
 
 impl Inflow {
-    pub(crate) fn new(flow: usize, from: String, to: Option<String>, status: &FlowStatus) -> Self {
+    pub(crate) fn new(flow: usize, inlet: Inlet, status: &FlowStatus) -> Self {
         Self {
             flow,
-            from,
-            to,
+            pacer: Pacer::new(inlet.rate),
+            inlet,
+            position: None,
+            largest: None,
+            is_blocked: false,
+            stall: String::new(),
             far: End::Down(Timer::After(0)),
             near: End::Down(Timer::After(0)),
             was_attached: status.was_attached,
@@ -69,14 +97,33 @@ impl Inflow {
 
     pub(crate) fn report(&self, status: &mut FlowStatus) {
         status.was_attached = self.was_attached;
-        status.refused.clone_from(&self.fault);
+        status.refused.clone_from(if self.fault.is_empty() { &self.stall } else { &self.fault });
+        if status.refused.is_empty() && self.near == End::Up && self.published == 0 && self.sent >= self.limit
+        {
+            let to = self.inlet.to.as_ref().unwrap_or(&self.inlet.from);
+            status.refused =
+                format!("'{to}' is full, or this broker lacks disk or memory: messages wait at the server");
+        }
     }
 
     /// The server is asked only while its messages have a place here.
-    pub(crate) fn next_deadline(&self) -> Option<u64> {
+    const fn may_attach(&self) -> bool {
+        self.inlet.subscribes || self.sent < self.limit
+    }
+
+    pub(crate) fn next_deadline(&self, now: u64) -> Option<u64> {
         match (self.near, self.far) {
+            (End::Up, End::Down(_)) if !self.may_attach() => None,
             (End::Down(timer), _) | (End::Up, End::Down(timer) | End::Asked(timer)) => Some(timer.deadline()),
+            _ if self.pending.len() > self.published => self.pacer.waits_until(now),
             _ => None,
+        }
+    }
+
+    /// Other producers, operators and the disk change the free capacity without telling this rule.
+    pub(crate) fn refresh_credit(&self, cx: &mut Context) {
+        if let Some(producer) = self.producer {
+            cx.ask(BridgeRequest::RefreshCredit { producer });
         }
     }
 
@@ -92,9 +139,9 @@ impl Inflow {
                 self.near = answered_by;
                 self.open(cx);
             }
-            (End::Up, End::Down(_)) if is_due => {
+            (End::Up, End::Down(_)) if is_due && self.may_attach() => {
                 self.far = answered_by;
-                cx.wire.attach(self.flow, self.was_attached);
+                cx.wire.attach(self.flow, self.was_attached, self.position);
             }
             (End::Up, End::Asked(_)) if is_due => {
                 cx.wire.detach(self.flow);
@@ -106,13 +153,17 @@ impl Inflow {
     }
 
     fn open(&mut self, cx: &mut Context) {
-        let target = match self.to.as_deref().map(|to| Address::parse(to, None)) {
+        let target = match self.inlet.to.as_deref().map(|to| Address::parse(to, None)) {
             None => ProducerTarget::PerMessage,
             Some(Ok(address)) => ProducerTarget::Address(address),
             Some(Err(refusal)) => return self.refused(refusal.message, cx),
         };
         let link = cx.new_link(self.flow);
         self.link = Some(link);
+        if !self.inlet.subscribes {
+            self.store_position(None, cx);
+        }
+        cx.ask(BridgeRequest::LoadPosition { link, key: self.inlet.key.clone() });
         cx.commands.push(Command::OpenProducer { conn: cx.conn, link, target });
     }
 
@@ -120,7 +171,13 @@ impl Inflow {
         (self.near, self.producer, self.limit) = (End::Up, Some(producer), credit);
     }
 
-    pub(crate) const fn attached(&mut self) {
+    fn store_position(&self, offset: Option<u64>, cx: &mut Context) {
+        cx.ask(BridgeRequest::StorePosition { key: self.inlet.key.clone(), offset });
+    }
+
+    pub(crate) fn attached(&mut self, cx: &mut Context) {
+        self.store_position(None, cx);
+        self.stall.clear();
         (self.far, self.was_attached) = (End::Up, true);
     }
 
@@ -133,11 +190,12 @@ impl Inflow {
     pub(crate) fn refused(&mut self, reason: String, cx: &mut Context) {
         cx.commands.extend(self.producer.take().map(|producer| Command::CloseProducer { producer }));
         (self.link, self.sent, self.limit, self.published) = (None, 0, 0, 0);
+        self.is_blocked = !self.pending.is_empty();
         self.near = self.fail(reason, cx);
     }
 
     fn fail(&mut self, reason: String, cx: &Context) -> End {
-        cx.note_fault(&self.from, &mut self.fault, reason);
+        cx.note_fault(&self.inlet.from, &mut self.fault, reason);
         self.failures = self.failures.saturating_add(1);
         End::Down(Timer::After(cx.setup.pause(self.failures)))
     }
@@ -147,7 +205,10 @@ impl Inflow {
         let none = ReportOptions::default();
         message.report = if message.message.reply_to().is_some() { none.not_returned() } else { none };
         message.delay = None;
-        if let Some(to) = &self.to {
+        message.import = None;
+        self.position = next_offset(&message).map(FetchPosition::Offset).or(self.position);
+        self.largest = Some(self.largest.map_or(0, |bytes| bytes - bytes / 64).max(weight(&message)));
+        if let Some(to) = &self.inlet.to {
             // A dead letter names this address.
             (message.to, message.to_kind) = (Some(to.clone()), None);
         }
@@ -157,22 +218,15 @@ impl Inflow {
 
     /// Gives the engine what it takes, and the server credit for more.
     pub(crate) fn flush(&mut self, cx: &mut Context) {
-        let is_stuck = self.published == 0 && self.sent >= self.limit;
-        if is_stuck && self.bytes >= FLOW_BYTES && self.to.is_some() && self.far == End::Up {
-            // The credit that is left could bring so much that the connection is not read any more. The server keeps them all.
-            cx.wire.detach(self.flow);
-            (self.pending, self.bytes) = (VecDeque::new(), 0);
-            let reason =
-                if self.fault.is_empty() { "this broker takes no messages for now" } else { &self.fault };
-            self.detached(reason.to_owned(), cx);
-        }
-        let Some(producer) = self.producer else { return };
-        while self.sent < self.limit
+        while let Some(producer) = self.producer
+            && self.sent < self.limit
+            && self.pacer.waits_until(cx.now).is_none()
             && let Some((_, message)) = self.pending.get(self.published)
         {
             let mut message = message.clone();
+            self.pacer.count(cx.now);
             // An empty message of MQTT ends the retained one of its topic, and is not retained itself.
-            if self.to.is_none()
+            if self.inlet.to.is_none()
                 && message.retain
                 && message.message.data().is_some_and(|data| data.is_empty())
             {
@@ -190,17 +244,34 @@ impl Inflow {
             });
             (self.sent, self.published) = (self.sent + 1, self.published + 1);
         }
-        if self.far == End::Up && self.bytes < FLOW_BYTES {
-            cx.wire.grant(
-                self.flow,
-                u64::from(cx.setup.settings.prefetch).saturating_sub(self.pending.len() as u64),
-            );
+        if self.far == End::Up {
+            cx.wire.grant(self.flow, self.credit(cx));
         }
+    }
+
+    /// How many more messages the server may send.
+    fn credit(&self, cx: &Context) -> u64 {
+        if self.is_blocked || !self.stall.is_empty() || self.bytes >= FLOW_BYTES {
+            return 0;
+        }
+        let by_memory = self.largest.map_or(FIRST_CREDIT, |bytes| FLOW_BYTES.div_ceil(bytes)) as u64;
+        let by_rate = self.inlet.rate.map_or(u64::MAX, u64::from);
+        let window = by_memory.min(by_rate).min(cx.setup.settings.prefetch.into());
+        let unpublished = (self.pending.len() - self.published) as u64;
+        window
+            .saturating_sub(self.pending.len() as u64)
+            .min(self.limit.saturating_sub(self.sent + unpublished))
     }
 
     /// The engine has stored so many messages.
     pub(crate) fn stored(&mut self, count: u64, cx: &mut Context) {
         let count = usize::try_from(count).map_or(self.published, |count| count.min(self.published));
+        // The offset follows its messages to the disk, so a crash can repeat messages, but not skip any.
+        if let Some(offset) = self.pending.range(..count).next_back().and_then(|(_, last)| next_offset(last))
+        {
+            self.store_position(Some(offset), cx);
+        }
+        self.is_blocked = false;
         for (receipt, message) in self.pending.drain(..count) {
             self.bytes -= weight(&message);
             cx.counters.fetched_total += 1;
@@ -216,4 +287,9 @@ impl Inflow {
 
 const fn weight(message: &Incoming) -> usize {
     message.message.len() + Delivery::OVERHEAD
+}
+
+/// The offset behind a message of a RabbitMQ stream.
+fn next_offset(message: &Incoming) -> Option<u64> {
+    crate::amqp::stream_offset(&message.message)?.checked_add(1)
 }

@@ -7,7 +7,8 @@
 //! - `bridge`: the connection, its end, and which flow gets which event;
 //! - `outflow`, `inflow`: one rule that sends, and one that fetches;
 //! - `wire`: the trait of a protocol in the client's role; `amqp`, `mqtt`: the two protocols;
-//! - `setup`: settings, and the status that outlasts a connection; `timer`: delays.
+//! - `setup`: settings, and the status that outlasts a connection; `timer`: delays and rate limits;
+//! - `triage`: tells a bad message from a busy server.
 //!
 //! **What it must never know.** Sockets, threads, the time, or when to connect again. It keeps no truth: the engine and the server
 //! have every message that is not confirmed.
@@ -19,7 +20,8 @@ mod mqtt;
 mod outflow;
 mod setup;
 mod timer;
+mod triage;
 mod wire;
 
 pub use bridge::Bridge;
-pub use setup::{FlowStatus, Setup, SharedStatus, Status};
+pub use setup::{BridgeBit, FlowStatus, Setup, SharedStatus, Status};

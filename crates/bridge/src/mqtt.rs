@@ -2,14 +2,14 @@
 //! be stored with the messages.
 
 use crate::setup::Setup;
-use crate::wire::{Heard, Loss, Outcome, Receipt, Ticket, Wire};
+use crate::wire::{Failure, Heard, Loss, Outcome, Receipt, Ticket, Wire};
 use bytes::BytesMut;
 use postroad_adapter::trail::{self, Trail};
 use postroad_adapter::{Destination, Draft, id_text};
 use postroad_adapter_mqtt::message::{MESSAGE_ID, draft, is_topic, packet_parts};
 use postroad_amqp::InitiateSasl;
 use postroad_engine_api::Delivery;
-use postroad_model::definition::{BridgeProtocol, BridgeTopics};
+use postroad_model::definition::{BridgeProtocol, BridgeTopics, FetchPosition};
 use postroad_mqtt::{
     Ack, AckKind, ConnAck, Connect, Dialect, Disconnect, Filter, Packet, Properties, Publish, QoS, Retain,
     SubAck, Subscribe, Version, decode, is_safe, reason,
@@ -35,9 +35,13 @@ pub(crate) struct Mqtt {
     sending: usize,
     /// The server's name in trails.
     server: String,
+    /// The names of the brokers in this network.
+    network: BTreeSet<String>,
     /// Its limits, once it has accepted the login.
     accepted: Option<Box<Properties>>,
     has_session: bool,
+    /// It connects without the bridge bit although `bridge_mode` is set.
+    is_fallback: bool,
     /// Flows that have yet to subscribe. Nothing is published before, or a subscription would bring retained messages back.
     unsubscribed: BTreeSet<usize>,
     is_closed: bool,
@@ -59,7 +63,7 @@ pub(crate) struct Mqtt {
 }
 
 impl Mqtt {
-    pub(crate) fn new(setup: Arc<Setup>, now: u64) -> Self {
+    pub(crate) fn new(setup: Arc<Setup>, bridge_bit: bool, now: u64) -> Self {
         let settings = &setup.settings;
         let version = if settings.speaks() == BridgeProtocol::Mqtt311 { Version::V3 } else { Version::V5 };
         let (user, password) = match setup.login.clone() {
@@ -70,7 +74,10 @@ impl Mqtt {
         let (session_expiry, receive_maximum) = (Some(settings.session_expiry), Some(settings.prefetch));
         let connect = Connect {
             version,
-            dialect: Dialect { is_3_1: false, is_bridge: version == Version::V3 && settings.bridge_mode },
+            dialect: Dialect {
+                is_3_1: false,
+                is_bridge: version == Version::V3 && settings.bridge_mode && bridge_bit,
+            },
             clean: settings.session_expiry == 0,
             keep_alive: u16::try_from(settings.dead.div_ceil(1_000)).unwrap_or(u16::MAX),
             client_id: setup.client_id(),
@@ -89,6 +96,7 @@ impl Mqtt {
             server: peer.map_or_else(|| setup.foreign_server(), str::to_owned),
             accepted: None,
             has_session: false,
+            is_fallback: version == Version::V3 && settings.bridge_mode && !bridge_bit,
             unsubscribed: (sending..sending + settings.topics_in().count()).collect(),
             is_closed: false,
             heard_at: now,
@@ -100,6 +108,7 @@ impl Mqtt {
             answered: 0,
             out: BytesMut::new(),
             answers: 0,
+            network: BTreeSet::new(),
             events: Vec::new(),
             setup,
         };
@@ -133,14 +142,13 @@ impl Mqtt {
             (Packet::Disconnect(Disconnect { reason: code, properties }), _) => {
                 let reason =
                     format!("the server closed the connection: {}", words(code, properties.as_deref()));
-                let about_message = [
-                    reason::MALFORMED_PACKET,
-                    reason::PROTOCOL_ERROR,
-                    reason::BAD_TOPIC_NAME,
-                    reason::PACKET_TOO_LARGE,
-                    reason::NOT_AUTHORIZED,
-                ];
-                self.end(Loss { reason, may_be_message: about_message.contains(&code) });
+                let failure = match failure_of(code) {
+                    _ if code == reason::SERVER_SHUTTING_DOWN || code == reason::SESSION_TAKEN_OVER => None,
+                    Failure::Invalid => Some(Failure::Invalid),
+                    Failure::Busy => None,
+                    _ => Some(Failure::Disconnected),
+                };
+                self.end(Loss { reason, failure });
             }
             _ => self.end(Loss::plain("the server broke the protocol: it sent a packet out of turn")),
         }
@@ -150,7 +158,7 @@ impl Mqtt {
         if reason::is_failure(code) {
             let advice = match (code, self.version) {
                 (reason::UNSUPPORTED_VERSION, Version::V3) => {
-                    ". Set bridge_mode to false, or protocol to mqtt5"
+                    ". The bridge also tries without bridge_mode. If that fails too, set protocol to mqtt5"
                 }
                 (reason::UNSUPPORTED_VERSION, Version::V5) => ". Set protocol to mqtt311",
                 _ => "",
@@ -163,6 +171,17 @@ impl Mqtt {
         let limits = properties.unwrap_or_default();
         if let Some(seconds) = limits.server_keep_alive.filter(|seconds| *seconds > 0) {
             self.ping_ms = self.ping_ms.min(u64::from(seconds) * 500);
+        }
+        let asked = self.setup.settings.session_expiry;
+        let fetches = self.rules.len() > self.sending;
+        if let Some(granted) = limits.session_expiry.filter(|granted| fetches && *granted < asked) {
+            self.events.push(Heard::Session(format!(
+                "the server keeps the session for {granted} s instead of {asked} s (session_expiry), so a longer outage loses messages"
+            )));
+        }
+        if self.is_fallback && fetches && self.sending > 0 {
+            let text = "the server refuses bridge_mode, so topics that cross in both directions come back once: use mqtt5";
+            self.events.push(Heard::Warning(text.into()));
         }
         (self.accepted, self.has_session, self.ping_at) = (Some(limits), session_present, now + self.ping_ms);
         self.events.push(Heard::Opened);
@@ -192,11 +211,8 @@ impl Mqtt {
         let Some(Some((flow, ticket))) = self.in_flight.remove(&ack.id) else { return };
         let said = || words(ack.reason, ack.properties.as_deref());
         let outcome = match ack.reason {
-            reason::QUOTA_EXCEEDED | reason::UNSPECIFIED | reason::IMPLEMENTATION_SPECIFIC => {
-                Outcome::Deferred(format!("the server refuses messages: {}", said()))
-            }
             code if reason::is_failure(code) => {
-                Outcome::Rejected(format!("the server rejects it: {}", said()))
+                Outcome::Failed(failure_of(code), format!("the server rejects it: {}", said()))
             }
             _ => Outcome::Confirmed,
         };
@@ -235,7 +251,8 @@ impl Mqtt {
                 match converted {
                     Err(refusal) => Heard::Warning(format!("a message of '{topic}' is dropped: {refusal}")),
                     Ok(message)
-                        if Trail::of(&message.message).has(&trail::topic(&here, &self.setup.broker)) =>
+                        if Trail::of(&message.message)
+                            .has_left_topic(&here, |at| self.network.contains(at)) =>
                     {
                         Heard::Looped
                     }
@@ -266,7 +283,7 @@ impl Mqtt {
             return Err(Outcome::Looped);
         }
         if !is_topic(&topic) || !is_safe(&topic) {
-            return Err(Outcome::Rejected(format!("'{topic}' is no topic of MQTT")));
+            return Err(Outcome::Failed(Failure::Invalid, format!("'{topic}' is no topic of MQTT")));
         }
         let (payload, mut properties) = packet_parts(message);
         properties.message_expiry = delivery.ttl_ms.map(|ms| ms.div_ceil(1_000));
@@ -302,7 +319,7 @@ impl Mqtt {
             || self.out.len() - before > largest as usize
         {
             self.out.truncate(before);
-            return Some(Outcome::Rejected("it is larger than the server takes".into()));
+            return Some(Outcome::Failed(Failure::Invalid, "it is larger than the server takes".into()));
         }
         if id > 0 {
             self.in_flight.insert(id, Some(sent));
@@ -316,6 +333,19 @@ fn with_prefix(topic: &str, old: &str, new: &str) -> String {
     topic
         .strip_prefix(old)
         .map_or_else(|| new.trim_end_matches('/').to_owned(), |rest| format!("{new}{rest}"))
+}
+
+/// What a reason code says about a message (MQTT 5.0, section 2.4).
+const fn failure_of(code: u8) -> Failure {
+    const SERVER_BUSY: u8 = 0x89;
+    const RATE_TOO_HIGH: u8 = 0x96;
+    const BAD_PAYLOAD_FORMAT: u8 = 0x99;
+    match code {
+        reason::BAD_TOPIC_NAME | reason::PACKET_TOO_LARGE | BAD_PAYLOAD_FORMAT => Failure::Invalid,
+        reason::QUOTA_EXCEEDED | SERVER_BUSY | RATE_TOO_HIGH => Failure::Busy,
+        reason::NOT_AUTHORIZED => Failure::Denied,
+        _ => Failure::Unexplained,
+    }
 }
 
 /// A reason code in words, with those of the server.
@@ -398,8 +428,13 @@ impl Wire for Mqtt {
         }
     }
 
-    fn attach(&mut self, flow: usize, again: bool) {
-        self.unsubscribed.remove(&flow);
+    fn attach(&mut self, flow: usize, again: bool, position: Option<FetchPosition>) {
+        // A rule has a position once it has subscribed.
+        let expects_session = position.is_some() && self.setup.settings.session_expiry > 0;
+        if self.unsubscribed.remove(&flow) && expects_session && !self.has_session {
+            let text = "the server has lost the session, and the messages that were published while the bridge was disconnected";
+            self.events.push(Heard::Session(text.into()));
+        }
         let (topics, filter) = &self.rules[flow];
         let takes_only_0 = self.accepted.as_ref().is_some_and(|limits| limits.maximum_qos == Some(false));
         if flow < self.sending && topics.qos > 0 && takes_only_0 {
@@ -423,6 +458,11 @@ impl Wire for Mqtt {
         self.write(&Packet::Subscribe(Subscribe { id, filters: vec![filter], properties: None }));
     }
 
+    fn set_network(&mut self, brokers: BTreeSet<String>) {
+        self.network = brokers;
+        self.network.insert(self.setup.broker.clone());
+    }
+
     fn detach(&mut self, flow: usize) {
         for sent in self.in_flight.values_mut() {
             sent.take_if(|(of, _)| *of == flow);
@@ -443,7 +483,7 @@ impl Wire for Mqtt {
         {
             return false;
         }
-        let ticket = Ticket::of(delivery);
+        let ticket = delivery.tag;
         let outcome = match self.packet_of(flow, delivery) {
             Ok(publish) => self.publish(publish, (flow, ticket)),
             Err(outcome) => Some(outcome),

@@ -1,5 +1,6 @@
 //! The facts with which a bridge's connection begins, and the status that it shares with the server's other parts.
 
+use crate::triage::Triage;
 use postroad_adapter::trail;
 use postroad_amqp::InitiateSasl;
 use postroad_api::{BridgeCounters, LinkState};
@@ -39,6 +40,9 @@ impl Setup {
     /// The name in trails of a server that is no Postroad broker. Such servers have no names of their own, and `localhost` is
     /// another one at each site.
     pub(crate) fn foreign_server(&self) -> String {
+        if let Some(name) = &self.settings.server_name {
+            return format!(">{name}");
+        }
         let first = self.settings.address.first().and_then(|address| self.settings.endpoint(address).ok());
         format!("{}>{}", self.broker, first.map(|endpoint| endpoint.authority()).unwrap_or_default())
     }
@@ -61,6 +65,10 @@ pub struct Status {
     pub reason: String,
     /// The latest trouble with a single message.
     pub warning: String,
+    /// How the server has shortened or lost the MQTT session.
+    pub session_warning: String,
+    /// What is known about the server and MQTT's bridge bit.
+    pub bridge_bit: BridgeBit,
     /// When it calls again, in monotonic milliseconds.
     pub next_call: Option<u64>,
     /// Its counters.
@@ -80,18 +88,34 @@ pub struct FlowStatus {
     pub given: u64,
     /// Why nothing crosses now.
     pub refused: String,
-    pub(crate) doubt: Doubt,
+    /// The evidence about refused messages, between two connections.
+    pub(crate) triage: Triage,
+    /// Messages were under way when the last connection ended, so many times in a row.
+    pub(crate) losses: u32,
     /// True if the server has accepted the rule before.
     pub(crate) was_attached: bool,
 }
 
-/// Messages that were under way when the server ended a link or the connection. One of them may be the cause.
+/// Whether a server of MQTT 3.1.1 accepts the bridge bit. Some close the connection without a reply, as a server that restarts does too.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Doubt {
-    /// How many of them have no outcome yet.
-    pub(crate) left: usize,
-    /// It has happened twice to them, so they are sent one at a time.
-    pub(crate) is_probing: bool,
+pub struct BridgeBit {
+    was_accepted: bool,
+    failed_logins: u8,
+}
+
+impl BridgeBit {
+    /// Every third attempt goes without the bit, and so do those after such an attempt has succeeded.
+    pub(crate) const fn is_set(self) -> bool {
+        self.was_accepted || self.failed_logins < 2
+    }
+
+    pub(crate) const fn login_succeeded(&mut self) {
+        self.was_accepted = self.is_set();
+    }
+
+    pub(crate) const fn login_failed(&mut self) {
+        self.failed_logins = (self.failed_logins + 1) % 3;
+    }
 }
 
 /// A status that a connection writes and operators read.

@@ -2,21 +2,13 @@
 
 use bytes::BytesMut;
 use postroad_engine_api::Delivery;
+use postroad_model::definition::FetchPosition;
 use postroad_model::message::Incoming;
 use postroad_wire::Output;
+use std::collections::BTreeSet;
 
-/// A delivery of the engine that is under way to the server.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Ticket {
-    pub(crate) tag: u64,
-    pub(crate) weight: usize,
-}
-
-impl Ticket {
-    pub(crate) const fn of(delivery: &Delivery) -> Self {
-        Self { tag: delivery.tag, weight: delivery.weight() }
-    }
-}
+/// The engine's tag of a delivery that is under way to the server.
+pub(crate) type Ticket = u64;
 
 /// The protocol's name for a fetched message: a number of the attach, and one of the message.
 pub(crate) type Receipt = (u64, u64);
@@ -28,24 +20,46 @@ pub(crate) enum Outcome {
     Confirmed,
     /// It was not sent, because it has been there.
     Looped,
-    /// The server will never take it, for this reason.
-    Rejected(String),
-    /// The server may take it later.
-    Deferred(String),
+    /// The server has not taken it, for this reason.
+    Failed(Failure, String),
+}
+
+/// What a server's refusal says about its cause.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Failure {
+    /// The message is too large or malformed.
+    Invalid,
+    /// An error that may be about the message or about all messages, such as a missing permission.
+    Denied,
+    /// The server is full or throttles.
+    Busy,
+    /// The server names no cause. RabbitMQ answers so for a full queue.
+    Unexplained,
+    /// No outcome came in time.
+    Unanswered,
+    /// The connection ended.
+    Disconnected,
+}
+
+impl Failure {
+    /// Whether the server has named a cause other than load.
+    pub(crate) const fn is_explicit(self) -> bool {
+        matches!(self, Self::Invalid | Self::Denied)
+    }
 }
 
 /// The server has ended a flow or the connection.
 #[derive(Clone, Debug)]
 pub(crate) struct Loss {
     pub(crate) reason: String,
-    /// True if a message that was under way can be the cause.
-    pub(crate) may_be_message: bool,
+    /// What it means for a message that was under way; `None` if no message can be the cause.
+    pub(crate) failure: Option<Failure>,
 }
 
 impl Loss {
     /// A loss that no message has caused.
     pub(crate) fn plain(reason: impl Into<String>) -> Self {
-        Self { reason: reason.into(), may_be_message: false }
+        Self { reason: reason.into(), failure: None }
     }
 }
 
@@ -66,6 +80,10 @@ pub(crate) enum Heard {
     Looped,
     /// Trouble with a single message.
     Warning(String),
+    /// A flow fetches no more on this connection, for this reason.
+    Stalled(usize, String),
+    /// The server has shortened or lost the session.
+    Session(String),
     /// The connection is over.
     Ended(Loss),
 }
@@ -93,8 +111,11 @@ pub(crate) trait Wire: std::fmt::Debug + Send {
     /// Sends signs of life, and gives up a silent server.
     fn deadline(&mut self, now: u64);
 
-    /// Asks the server for a flow, `again` if an earlier connection had it. Answer: `Attached` or `Detached`.
-    fn attach(&mut self, flow: usize, again: bool);
+    /// Asks the server for a flow, `again` if an earlier connection of this process had it. Answer: `Attached` or `Detached`.
+    fn attach(&mut self, flow: usize, again: bool, position: Option<FetchPosition>);
+
+    /// Names the brokers of this network, whose publications are not fetched back.
+    fn set_network(&mut self, brokers: BTreeSet<String>);
 
     /// Ends a flow. No event of it follows.
     fn detach(&mut self, flow: usize);
@@ -105,7 +126,7 @@ pub(crate) trait Wire: std::fmt::Debug + Send {
     /// Sends a message of a queue or of a subscription; false if it has to wait. Answer: `Outcome`.
     fn send(&mut self, flow: usize, delivery: &Delivery, is_of_queue: bool) -> bool;
 
-    /// Lets the server send so many messages beyond those that have come.
+    /// Lets the server send so many messages beyond those that have come, and withdraws any further credit.
     fn grant(&mut self, flow: usize, room: u64);
 
     /// Tells the server that a fetched message is stored.

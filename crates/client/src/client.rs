@@ -21,6 +21,7 @@ use crate::receiver::{Receiver, ReceiverState};
 use crate::sender::Sender;
 use crate::state::Shared;
 use crate::transaction::Coordinator;
+use crate::websocket::upgrade;
 
 /// A connection to a broker. Cloning shares it; it is closed when the last clone and the last link are gone.
 ///
@@ -73,6 +74,22 @@ impl Client {
             Self::open(stream, options).await
         } else {
             Self::open(stream, options).await
+        }
+    }
+
+    /// As [`Self::connect`], over WebSocket. The URL names host and port of an HTTP listener, and `path` is usually `/ws`.
+    ///
+    /// # Errors
+    /// As [`Self::connect`]. A refused upgrade is [`Error::Unreachable`].
+    pub async fn connect_websocket(options: &ConnectOptions, path: &str) -> Result<Self, Error> {
+        let stream = dial(options).await?;
+        if options.url.tls {
+            let stream = timed(options.timeout, secure(stream, options)).await?;
+            Self::open(timed(options.timeout, Box::pin(upgrade(stream, &options.url, path))).await?, options)
+                .await
+        } else {
+            Self::open(timed(options.timeout, Box::pin(upgrade(stream, &options.url, path))).await?, options)
+                .await
         }
     }
 

@@ -27,6 +27,7 @@ mod sender;
 mod state;
 mod transaction;
 mod url;
+mod websocket;
 
 pub use client::Client;
 pub use error::{Error, PeerError};

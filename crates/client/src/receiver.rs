@@ -146,6 +146,10 @@ impl State {
         }
         match receiver.partial.take() {
             Some((mut whole, mut bytes)) => {
+                if bytes.capacity() - bytes.len() < payload.len() {
+                    // The allocator keeps outgrown buffers for a while. With doubling, they would add up to twice the message.
+                    bytes.reserve(3 * bytes.len());
+                }
                 bytes.extend_from_slice(&payload);
                 whole.settled |= settled;
                 if more {

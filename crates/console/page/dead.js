@@ -7,8 +7,9 @@ import { Move, purge, resend, useTicks } from './messages.js';
 import { useState } from './preact.js';
 
 const quoted = text => `'${text.replace(/'/g, "''")}'`;
-const chosen = cause => `postroad_dl_reason = ${quoted(cause.reason)} AND postroad_dl_dest = ${quoted(cause.dest)}`;
-const id = cause => JSON.stringify([cause.at, cause.queue, cause.reason, cause.dest]);
+// Brokers before 0.4 name no filter.
+const chosen = cause => cause.filter ?? `postroad_dl_reason = ${quoted(cause.reason)} AND postroad_dl_dest = ${quoted(cause.dest)}`;
+const id = cause => JSON.stringify([cause.at, cause.queue, chosen(cause)]);
 
 function Letters({ cause, onTried }) {
   const [typed, type] = useState(''), [more, use] = useState(''), [picked, pick] = useState(null);

@@ -59,6 +59,30 @@ pub enum BridgeRequest {
         /// The place.
         outlet: Outlet,
     },
+    /// Recomputes a producer's credit from the free capacity of its store. Answer: `ProducerCredit`, if it has changed.
+    RefreshCredit {
+        /// The producer.
+        producer: ProducerKey,
+    },
+    /// Asks for the names of the network's brokers. Answer: `BridgeNews::Network`, if they have changed.
+    Network {
+        /// The version that the bridge has.
+        known: Option<u64>,
+    },
+    /// Asks where a rule resumes. Answer: `BridgeNews::Position`, if one is stored.
+    LoadPosition {
+        /// The link of the rule's producer.
+        link: LinkNo,
+        /// The rule's key.
+        key: String,
+    },
+    /// Stores where a rule resumes. Not answered.
+    StorePosition {
+        /// The rule's key.
+        key: String,
+        /// The next offset of a stream. `None` stores the present time, unless the rule has a position.
+        offset: Option<u64>,
+    },
     /// The retained publication of a topic is to go. Not answered.
     ForgetRetained {
         /// The topic.
@@ -201,6 +225,8 @@ pub struct ConsumerSpec {
     pub skips_retained: bool,
     /// Looks without taking (QU-2).
     pub browse: bool,
+    /// The address must exist: nothing is auto-created for this consumer.
+    pub must_exist: bool,
     /// Deliveries are finished when sent.
     pub presettled: bool,
     /// A durable subscription of this name, owned by the client (AM-5).
@@ -259,6 +285,7 @@ impl ConsumerSpec {
             no_local: false,
             skips_retained: false,
             browse: false,
+            must_exist: false,
             presettled: false,
             durable: None,
             may_be_queue: false,

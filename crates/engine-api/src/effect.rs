@@ -10,7 +10,7 @@ use crate::watch::Sighting;
 use crate::xa::XaAnswer;
 use bytes::Bytes;
 use postroad_api as admin;
-use postroad_model::definition::LinkSettings;
+use postroad_model::definition::{FetchPosition, LinkSettings};
 use postroad_model::id::{BodyId, EventId};
 use postroad_model::message::Message;
 use postroad_model::refusal::Refusal;
@@ -303,6 +303,13 @@ pub enum Effect {
         /// The subscriptions.
         subscriptions: Vec<postroad_model::transit::ForeignSubscription>,
     },
+    /// The reply to a request of a bridge.
+    Bridge {
+        /// The connection.
+        conn: ConnId,
+        /// The reply.
+        news: Box<BridgeNews>,
+    },
     /// Close the connection of a link.
     HangUp {
         /// The connection.
@@ -424,6 +431,25 @@ pub enum Effect {
     },
 }
 
+/// Replies to [`BridgeRequest`](crate::BridgeRequest).
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum BridgeNews {
+    /// The brokers of this network.
+    Network {
+        /// It changes with the names.
+        version: u64,
+        /// Their names.
+        brokers: Vec<String>,
+    },
+    /// Where a rule resumes.
+    Position {
+        /// The link of the rule's producer.
+        link: LinkNo,
+        /// The stored position.
+        position: FetchPosition,
+    },
+}
+
 /// The request of an operator at another broker.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RemoteRequest {
@@ -458,6 +484,7 @@ impl Effect {
             | Self::SubscriptionDeleted { conn, .. }
             | Self::Linked { conn, .. }
             | Self::ForeignSubscriptions { conn, .. }
+            | Self::Bridge { conn, .. }
             | Self::HangUp { conn, .. }
             | Self::AttachFlow { conn, .. }
             | Self::DetachFlow { conn, .. }

@@ -19,6 +19,8 @@ const OWN_PREFIX: &str = "x-opt-postroad-";
 const CLIENTS_MAY_SET: [&str; 2] = [report::ANNOTATION, RETAIN];
 /// The publication stays, for whoever subscribes later (RP-2).
 const RETAIN: &str = "x-opt-postroad-retain";
+/// Marks a message of `queue import`: true if it comes from an export, false if it is new. It is not stored.
+pub const IMPORT: &str = "x-opt-postroad-import";
 /// The kind of the destination, from JMS clients (ADR-6).
 pub(crate) const KIND: &str = "x-opt-jms-dest";
 /// The same for the reply-to: 0 for a queue, 1 for a topic.

@@ -402,6 +402,8 @@ pub struct Incoming {
     pub may_mean_topic: bool,
     /// Some parts of it are [`ineffective`].
     pub has_ineffective: bool,
+    /// For a message with [`annotations::IMPORT`]: its annotations section as it was sent.
+    pub import: Option<Box<Bytes>>,
 }
 
 /// The highest priority. A higher one counts as this (QU-7).
@@ -537,8 +539,14 @@ impl Incoming {
             report,
             is_unanswered: false,
             may_mean_topic: false,
+            import: if is_forged { import_section(annotations) } else { None },
         })
     }
+}
+
+#[cold]
+fn import_section(section: &[u8]) -> Option<Box<Bytes>> {
+    find_in_map(section, annotations::IMPORT).map(|_| Box::new(Bytes::copy_from_slice(section)))
 }
 
 /// A message whose sections are none.

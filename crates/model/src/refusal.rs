@@ -242,6 +242,8 @@ codes! {
     LimitReached = "LIMIT_REACHED", "amqp:resource-limit-exceeded", 429, None;
     /// Not offered by this version (ERR-12).
     NotSupported = "NOT_SUPPORTED", "amqp:not-implemented", 422, None;
+    /// An imported message would be dropped: it is a duplicate, or its channel has no subscriber.
+    NotStored = "NOT_STORED", "amqp:precondition-failed", 409, None;
     /// Not possible in the present state (ERR-12).
     IllegalState = "ILLEGAL_STATE", "amqp:illegal-state", 409, None;
     /// No client has a connection of that number.

@@ -74,6 +74,28 @@ impl DeadLetter {
     /// Prefix of the names of its properties.
     pub const PROPERTY_PREFIX: &'static str = "postroad_dl_";
 
+    /// The inverse of [`Self::header`]: reads the fields by their annotations. `None` without a reason or a destination.
+    pub fn from_header(
+        text: impl Fn(&str) -> Option<String>,
+        number: impl Fn(&str) -> Option<u64>,
+    ) -> Option<Self> {
+        let small = |name| number(name).and_then(|number| u16::try_from(number).ok()).map(u32::from);
+        Some(Self {
+            reason: text("x-opt-postroad-dl-reason")?,
+            reason_code: small("x-opt-postroad-dl-reason-code").unwrap_or(0),
+            dest: text("x-opt-postroad-dl-dest")?,
+            dest_broker: text("x-opt-postroad-dl-dest-broker"),
+            event_id: number("x-opt-postroad-dl-event-id").unwrap_or(0),
+            named_object: text("x-opt-postroad-dl-named-object"),
+            address: text("x-opt-postroad-dl-address"),
+            component: text("x-opt-postroad-dl-component").unwrap_or_default(),
+            time: number("x-opt-postroad-dl-time").unwrap_or(0),
+            count: small("x-opt-postroad-dl-count").unwrap_or(1),
+            text: text("x-opt-postroad-dl-text").unwrap_or_default(),
+            expires: 0,
+        })
+    }
+
     /// The fields that it has, in the order of DLQ-3. `by` is the name of the broker that put it there, where that is to
     /// be among them.
     pub fn header<'a>(&'a self, by: Option<&'a str>) -> impl Iterator<Item = HeaderField<'a>> + Clone {

@@ -833,6 +833,15 @@ pub enum Record {
     },
     /// The data comes from release 0.1 or 0.2, so its default compatibility is 0.2.
     UpgradedFrom0_2,
+    /// Where a rule of a bridge resumes at its server.
+    BridgePosition {
+        /// The bridge's name.
+        bridge: String,
+        /// The rule's key.
+        key: String,
+        /// `None` if the rule was removed.
+        position: Option<postroad_model::definition::FetchPosition>,
+    },
 }
 
 impl Record {
@@ -861,7 +870,7 @@ impl Record {
             | Self::RetainedRemoved { .. }
             | Self::Session { change: SessionChange::Stamped { .. }, .. }
             | Self::SendsTaken { .. } => 2,
-            Self::UpgradedFrom0_2 => 3,
+            Self::UpgradedFrom0_2 | Self::BridgePosition { .. } => 3,
             _ => 0,
         }
     }

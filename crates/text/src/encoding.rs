@@ -1,21 +1,71 @@
 //! The encoding of a file, from its first bytes.
 
 use crate::invalid;
-use encoding_rs::{DecoderResult, Encoding, ISO_2022_JP, UTF_8, UTF_16BE, UTF_16LE};
-use std::io;
+use encoding_rs::{Decoder, DecoderResult, Encoding, ISO_2022_JP, UTF_8, UTF_16BE, UTF_16LE};
+use std::io::{self, BufRead, BufReader, Cursor, Read};
 use std::string::FromUtf8Error;
 
 /// Turns UTF-16 into UTF-8, and drops a BOM. Other bytes stay.
 pub(crate) fn unicode(mut bytes: Vec<u8>) -> io::Result<Vec<u8>> {
-    if matches!(bytes[..], [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..]) {
-        return Err(invalid("it is UTF-32: convert it with 'iconv -f UTF-32 -t UTF-8'".to_owned()));
-    }
-    match Encoding::for_bom(&bytes).or_else(|| Some((unmarked(&bytes)?, 0))) {
+    match detect(&bytes)? {
         Some((encoding, mark)) if encoding == UTF_8 => drop(bytes.drain(..mark)),
         Some((encoding, mark)) => return decode(encoding, &bytes[mark..]),
         None => {}
     }
     Ok(bytes)
+}
+
+/// The Unicode encoding that these first bytes show, and the length of its BOM.
+fn detect(bytes: &[u8]) -> io::Result<Option<(&'static Encoding, usize)>> {
+    if matches!(bytes, [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..]) {
+        return Err(invalid("it is UTF-32: convert it with 'iconv -f UTF-32 -t UTF-8'".to_owned()));
+    }
+    Ok(Encoding::for_bom(bytes).or_else(|| Some((unmarked(bytes)?, 0))))
+}
+
+/// Reads a source of any size that starts with ASCII text, and turns UTF-16 into UTF-8. A BOM stays.
+///
+/// # Errors
+/// The source can't be read, or is UTF-32.
+pub fn unicode_stream<'a>(mut source: impl Read + 'a) -> io::Result<Box<dyn BufRead + 'a>> {
+    let mut head = Vec::new();
+    source.by_ref().take(8).read_to_end(&mut head)?;
+    let encoding = detect(&head)?.map_or(UTF_8, |(encoding, _)| encoding);
+    let source = BufReader::new(Cursor::new(head).chain(source));
+    if encoding == UTF_8 {
+        return Ok(Box::new(source));
+    }
+    let decoder = encoding.new_decoder_without_bom_handling();
+    Ok(Box::new(BufReader::new(Utf16 { source, decoder, is_malformed: false, has_ended: false })))
+}
+
+struct Utf16<R> {
+    source: R,
+    decoder: Decoder,
+    is_malformed: bool,
+    has_ended: bool,
+}
+
+impl<R: BufRead> Read for Utf16<R> {
+    /// Only a `BufReader` calls it, so `out` has space for a character.
+    fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
+        while !self.has_ended && !self.is_malformed {
+            let input = self.source.fill_buf()?;
+            self.has_ended = input.is_empty();
+            let (result, read, written) =
+                self.decoder.decode_to_utf8_without_replacement(input, out, self.has_ended);
+            self.source.consume(read);
+            self.is_malformed = matches!(result, DecoderResult::Malformed(..));
+            if written > 0 {
+                return Ok(written);
+            }
+        }
+        if self.is_malformed {
+            Err(invalid("it is not UTF-16, as the start of the file is".to_owned()))
+        } else {
+            Ok(0)
+        }
+    }
 }
 
 /// UTF-16 without a BOM: most of the first characters are ASCII, with a zero byte beside each.

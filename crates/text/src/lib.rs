@@ -4,9 +4,12 @@
 //! be a guess is refused with [`io::ErrorKind::InvalidData`], its line and the cause.
 
 mod encoding;
+mod json_objects;
 mod product;
 mod properties;
 
+pub use encoding::unicode_stream;
+pub use json_objects::JsonObjects;
 pub use product::product;
 pub use properties::properties;
 

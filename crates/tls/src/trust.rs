@@ -60,6 +60,22 @@ impl Trust {
         Self { authorities: authorities.into(), config: Arc::new(config) }
     }
 
+    /// These CAs together with those of the system.
+    #[must_use]
+    pub fn and_system(&self) -> Self {
+        let authorities = [&*self.authorities, &*Self::of_system().authorities].concat();
+        let mut roots = RootCertStore::empty();
+        roots.add_parsable_certificates(authorities.iter().cloned());
+        Self::new(authorities, roots)
+    }
+
+    /// The same for a client that offers this ALPN protocol name.
+    #[must_use]
+    pub fn with_alpn(mut self, protocol: &str) -> Self {
+        Arc::make_mut(&mut self.config).alpn_protocols = vec![protocol.into()];
+        self
+    }
+
     /// The same for a client that shows a certificate of its own.
     #[must_use]
     pub fn showing(mut self, identity: Identity) -> Self {

@@ -91,6 +91,7 @@ pub(crate) fn start_artemis(workspace: &Workspace, data: &Path) -> Result<Runnin
 /// Fetches Artemis and RabbitMQ, and tells a command in its environment where they are.
 pub(crate) fn name_servers(workspace: &Workspace, command: &mut Command) -> Result<(), String> {
     name_artemis(workspace, command)?;
+    command.env("RABBITMQ4_PREFIX", peers::rabbitmq_4(workspace)?);
     peers::rabbitmq(workspace)?.name_in(command)
 }
 

@@ -55,6 +55,20 @@ pub(crate) fn rabbitmq(workspace: &Workspace) -> Result<RabbitMq, String> {
     RabbitMq::install(settings(workspace, "rabbitmq.toml")?, &folder(workspace)?)
 }
 
+/// The prefix of RabbitMQ 4 from conda-forge. Up to 4.2, a released message counts towards a quorum queue's delivery limit.
+pub(crate) fn rabbitmq_4(workspace: &Workspace) -> Result<PathBuf, String> {
+    let prefix = folder(workspace)?.join("rabbitmq-4.2");
+    if !prefix.join("bin").join("rabbitmq-server").exists() {
+        if !run::answers("micromamba", &["--version"]) {
+            return Err("RabbitMQ 4 comes from conda-forge: install micromamba".into());
+        }
+        let create =
+            ["create", "--yes", "--quiet", "--override-channels", "--channel", "conda-forge", "--prefix"];
+        run::must(Command::new("micromamba").args(create).arg(&prefix).arg("rabbitmq-server=4.2"))?;
+    }
+    Ok(prefix)
+}
+
 fn settings(workspace: &Workspace, name: &str) -> Result<Table, String> {
     read_toml(&workspace.root().join("xtask").join("peers").join(name))
 }

@@ -96,6 +96,7 @@ impl Draft {
             retain: false,
             report: ReportOptions::default(),
             is_unanswered: false,
+            import: None,
             may_mean_topic: false,
             has_vendor_delay: false,
             has_ineffective: false,

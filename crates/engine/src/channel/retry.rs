@@ -131,8 +131,11 @@ impl<'a> Retry<'a> {
             return Err(self.refusal("its selector does not match the message any more"));
         }
         let is_unneeded = |other: ReaderKey| other == reader || state.readers[other].done.contains(id);
+        // An imported dead letter has a copy of the message.
+        let bare = |body| state.bodies.get(body).map(postroad_model::message::Message::bare);
+        let is_same = |body| body == event.body || (bare(body).is_some() && bare(body) == bare(event.body));
         let on_disk = match store.log.get(id) {
-            Some(entry) if entry.event.body == event.body && !state.is_expired(key, id) => entry.on_disk,
+            Some(entry) if is_same(entry.event.body) && !state.is_expired(key, id) => entry.on_disk,
             None if is_full(store) => return Err(self.refusal("its channel is full just now")),
             None if store.expect_channel().keeps_by_interest()
                 && state.readers_behind(key, id).all(is_unneeded) =>

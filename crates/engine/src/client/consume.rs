@@ -191,6 +191,9 @@ impl Broker {
         }
         settings::check_no_foreign_wildcards(&self.storage.state, address)?;
         super::place::check_no_leading_slash(self, conn, address)?;
+        if spec.must_exist {
+            super::place::check_exists(&self.storage.state, address)?;
+        }
         let placed = self.place_for(conn, address, Intent::Get)?;
         let topics = placed.topic.map(|topic| topic.name.to_string());
         let topics = topics.or_else(|| {

@@ -375,3 +375,13 @@ impl TopicPlace {
         }
     }
 }
+
+/// Refuses an address for which a consumer would auto-create a queue or channel.
+pub(super) fn check_exists(state: &State, address: &Address) -> Result<(), Refusal> {
+    let Ok(Place::Make(kind, _)) = resolve(state, &Ask::new(address, Intent::Get), &mut ()) else {
+        return Ok(());
+    };
+    let (code, noun) =
+        if kind == Kind::Queue { (Code::UnknownQueue, "queue") } else { (Code::ChannelNotFound, "channel") };
+    Err(Refusal::new(code, address.name.clone(), format!("there is no {noun} '{}'", address.name)))
+}

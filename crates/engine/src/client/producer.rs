@@ -5,6 +5,7 @@ use crate::client::flow_window::{self, FlowWindow};
 use crate::client::place::Placed;
 use crate::command::{ConnId, LinkNo, ProducerKey, ProducerTarget};
 use crate::effect::{Effect, Resolved, Step};
+use crate::scheduler::Task;
 use crate::state::State;
 use crate::store::Store;
 use crate::store::temporary::Maker;
@@ -55,6 +56,8 @@ pub(crate) struct Producer {
     demand: Option<(BrokerId, u32)>,
     /// Its window begins small, and grows with each message.
     begins_slowly: bool,
+    /// It belongs to a bridge, so its credit is limited to the free capacity of its store.
+    is_of_bridge: bool,
 }
 
 impl Producer {
@@ -99,6 +102,7 @@ impl Producer {
             flow_window: None,
             demand,
             begins_slowly: false,
+            is_of_bridge: false,
         }
     }
 
@@ -191,11 +195,12 @@ impl Broker {
         let away = envelope.and_then(|envelope| envelope.destination.clone());
         // The right to send to a queue of its own is asked for with the first message: JMS makes temporary queues by a producer.
         let placed_by = self.storage.state.definitions_changed.wrapping_sub(u64::from(is_own));
+        let is_of_bridge = self.clients.conns.get(&conn).is_some_and(|conn| conn.is_bridge());
         let producer = self.insert_producer(|key| {
             let producer = Producer::new(key, (conn, link), placed, address);
             // A queue of its own stays its own, whatever becomes of the address.
             let address = producer.address.clone().filter(|_| !is_own);
-            Producer { placed_by, address, ..producer }
+            Producer { placed_by, address, is_of_bridge, ..producer }
         });
         let Some((producer, credit)) = producer else { return };
         if let Some(store) = store.filter(|_| is_own) {
@@ -348,6 +353,16 @@ impl Broker {
         }
         let window = if slow { SLOW_WINDOW } else { producer.window() };
         let limit = producer.received + window.min(room);
+        if producer.is_of_bridge && room < window {
+            // Its credit also shrinks, when other producers have used the capacity.
+            if std::mem::replace(&mut producer.granted, limit) != limit {
+                self.storage.work.emit(after, Effect::ProducerCredit { conn, link: producer.link, limit });
+            }
+            if let Some(store) = store.and_then(|store| self.storage.state.store_mut(store)) {
+                store.waiting.insert(Task::Release(store.key));
+            }
+            return;
+        }
         // A neighbour counts as full until it hears of the room, so it hears of little.
         let most = if producer.inflow.is_some() { (window / 2).min(FLOW_STEP) } else { window / 2 };
         let least = producer.demand.map_or(most, |(_, all)| u64::from(all / 16).clamp(1, most));
@@ -365,7 +380,9 @@ impl Broker {
     #[inline]
     fn free_window(&self, key: ProducerKey) -> (u64, bool) {
         let (state, producer) = (&self.storage.state, &self.clients.producers[key]);
-        let Some((peer, all)) = producer.demand else { return (u64::MAX, false) };
+        let Some((peer, all)) = producer.demand else {
+            return (if producer.is_of_bridge { self.free_capacity(producer) } else { u64::MAX }, false);
+        };
         let store = producer.store().and_then(|store| state.store(store));
         let Some((store, queue)) = store.and_then(|store| Some((store, store.queue()?))) else {
             return (u64::from(all), false);
@@ -385,6 +402,24 @@ impl Broker {
             credit.fold(more, u64::saturating_add).min(all)
         });
         (most.saturating_sub(wait.saturating_sub(queue.unwanted.min(queue.ready.len()))), most < all)
+    }
+
+    /// How many more messages the store of a bridge's producer can take now.
+    #[cold]
+    fn free_capacity(&self, producer: &Producer) -> u64 {
+        let state = &self.storage.state;
+        let Some(store) = producer.store().and_then(|store| state.store(store)) else { return u64::MAX };
+        let durable = store.keeps_on_disk(true);
+        if (durable && (state.disk_full || state.has_stored_enough()))
+            || self.check_kept_room(producer.conn, durable).is_err()
+        {
+            return 0;
+        }
+        if store.capacity() == 0 || !store.honour_capacity() {
+            return u64::MAX;
+        }
+        // With publish keys, a full channel still takes a message that replaces another.
+        u64::from(store.capacity()).saturating_sub(store.taken()).max(store.has_publish_keys().into())
     }
 
     /// Takes back the unused credit of the neighbours that send what the consumers of a queue ask for.

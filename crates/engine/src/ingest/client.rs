@@ -33,17 +33,17 @@ pub(crate) struct Admitted {
     pub(crate) store: StoreKey,
     /// For another broker's queue: where that is.
     envelope: Option<Arc<Transit>>,
-    facts: Facts,
+    pub(super) facts: Facts,
     /// Its delivery time, if that is still to come.
-    due: Option<WallMs>,
+    pub(super) due: Option<WallMs>,
     repeat: Option<Box<Repeat>>,
-    message_id: Option<String>,
+    pub(super) message_id: Option<String>,
     /// The reports that its sender wants.
-    report: ReportOptions,
+    pub(super) report: ReportOptions,
     /// The event that it repeats; 0 for one that is not known any more, or waits for its time.
     repeats: Option<EventId>,
     /// Its topic, if that has no channel or topic objects say something of it.
-    topic: Option<Arc<TopicPlace>>,
+    pub(super) topic: Option<Arc<TopicPlace>>,
     /// True if the message stays for later subscribers.
     retain: bool,
 }
@@ -140,6 +140,9 @@ impl Broker {
         mut message: Box<Incoming>,
     ) -> Result<Option<Step>, Refusal> {
         self.storage.state.check_unclaimed("")?;
+        if let Some(section) = message.import.take() {
+            return self.import(conn, placed, options, *message, &section).map(Some);
+        }
         match self.admit_sent(Source::Client(conn), placed, options, &mut message) {
             Ok(admitted) => {
                 Ok(Some(self.let_in(Sender::Connected(conn), admitted, Sent::New(message.message))))

@@ -13,6 +13,7 @@ pub(crate) mod arrive;
 mod checks;
 pub(crate) mod client;
 pub(crate) mod event;
+mod import;
 pub(crate) mod post;
 
 use crate::broker::Broker;

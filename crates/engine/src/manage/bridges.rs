@@ -3,16 +3,16 @@
 
 use crate::admin::{BridgeFlowView, BridgeView, Response};
 use crate::broker::Broker;
-use crate::client::{Conn, bridge_of};
+use crate::client::{Conn, bridge_of, bridge_positions};
 use crate::command::{BRIDGE_PROTOCOL, BridgeRequest, Client, ConnId, ConsumerSource, ConsumerSpec};
-use crate::effect::{Effect, Step};
+use crate::effect::{BridgeNews, Effect, Step};
 use crate::engine::Engine;
 use crate::manage::{configure, definitions};
 use crate::state::State;
 use crate::store::Store;
 use crate::topic::{retained, settings};
 use postroad_model::address::{Address, Kind};
-use postroad_model::definition::{BRIDGE_CLIENT, BridgeSettings, Noun, Outlet, Plain};
+use postroad_model::definition::{BRIDGE_CLIENT, BridgeSettings, FetchPosition, Noun, Outlet, Plain};
 use postroad_model::id::{ObjectKey, WallMs};
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::settings::PublisherDedupe;
@@ -39,11 +39,17 @@ pub(super) fn define(
         .try_for_each(|rule| broker.storage.state.storable_selector(rule.selector.as_deref()).map(drop))?;
     let before = configure::plain::<BridgeSettings>(&broker.storage.state, name).cloned();
     let (outlets, is_same) = (settings.outlets(), before.as_ref() == Some(&settings));
+    if settings.needs_level_3() && broker.storage.state.level < 3 {
+        let text = "a member of this cluster does not know the settings rate, alpn, virtual_host, server_name and fetch_from_network: upgrade all members first";
+        return Err(Refusal::new(Code::NotSupported, name, text));
+    }
+    let keys = settings.position_keys();
     let created = definitions::define(&mut broker.storage, name, settings.wrap(), made_by)?;
     if let Some(before) = before.filter(|_| !is_same) {
         hang_up(broker, name);
         unsubscribe(broker, name, before.outlets().iter().filter(|outlet| !outlets.contains(outlet)));
     }
+    bridge_positions::retain(&mut broker.storage, name, &keys);
     subscribe(broker, name, &outlets);
     Ok(created)
 }
@@ -54,6 +60,7 @@ pub(super) fn end(broker: &mut Broker, name: &str) {
         configure::plain::<BridgeSettings>(&broker.storage.state, name).map(BridgeSettings::outlets);
     hang_up(broker, name);
     unsubscribe(broker, name, outlets.iter().flatten());
+    bridge_positions::retain(&mut broker.storage, name, &[]);
 }
 
 /// Starts or stops a bridge. Its subscriptions go on filling.
@@ -145,6 +152,19 @@ fn spec_of(state: &State, outlet: &Outlet) -> Result<ConsumerSpec, Refusal> {
     })
 }
 
+/// The brokers whose publications a bridge does not fetch, because links bring them. A link with filters may not, and a duplicate is
+/// better than a loss.
+fn own_network(state: &State, name: &str) -> Vec<String> {
+    let mut links = state.links.table.values().map(|link| &link.settings);
+    let has_filters = links.any(|link| !link.include.is_empty() || !link.exclude.is_empty());
+    let setting = configure::plain::<BridgeSettings>(state, name).and_then(|it| it.fetch_from_network);
+    if setting.unwrap_or(has_filters) {
+        return Vec::new();
+    }
+    let rosters = &state.links.rosters;
+    rosters.names().filter(|name| rosters.is_present(name)).map(str::to_owned).collect()
+}
+
 /// Does what only a bridge may ask.
 pub(crate) fn perform(broker: &mut Broker, conn: ConnId, request: BridgeRequest) {
     let state = &broker.storage.state;
@@ -160,6 +180,28 @@ pub(crate) fn perform(broker: &mut Broker, conn: ConnId, request: BridgeRequest)
             match spec {
                 Ok(spec) => broker.open_consumer(conn, link, &spec),
                 Err(refusal) => broker.storage.work.refuse_link(conn, link, refusal),
+            }
+        }
+        BridgeRequest::RefreshCredit { producer } => broker.replenish(producer, Step(0)),
+        BridgeRequest::Network { known } => {
+            let version = state.links.rosters.changes.wrapping_add(state.definitions_changed);
+            if known != Some(version) {
+                let news = Box::new(BridgeNews::Network { version, brokers: own_network(state, name) });
+                broker.storage.work.emit(Step(0), Effect::Bridge { conn, news });
+            }
+        }
+        BridgeRequest::LoadPosition { link, key } => {
+            if let Some(position) = state.bridge_positions.get(name, &key) {
+                let news = Box::new(BridgeNews::Position { link, position });
+                broker.storage.work.emit(Step(0), Effect::Bridge { conn, news });
+            }
+        }
+        BridgeRequest::StorePosition { key, offset } => {
+            let held = configure::plain::<BridgeSettings>(state, name);
+            let is_new = offset.is_some() || state.bridge_positions.get(name, &key).is_none();
+            if is_new && held.is_some_and(|held| held.position_keys().contains(&key)) {
+                let position = offset.map_or(FetchPosition::Since(state.now.wall), FetchPosition::Offset);
+                bridge_positions::store(&mut broker.storage, name, key, Some(position));
             }
         }
         BridgeRequest::ForgetRetained { topic } => {

@@ -173,6 +173,9 @@ impl Storage {
             Record::RetainedRemoved { topic, stamp } => {
                 self.state.topics.network.retained.apply_removed(&topic, stamp);
             }
+            Record::BridgePosition { bridge, key, position } => {
+                self.state.bridge_positions.apply(bridge, key, position);
+            }
             Record::MayAnswer { key } => self.state.apply_may_answer(key),
             Record::SendsTaken { producer, first, last } => {
                 self.state.send_numbers.apply(&producer, first, last);

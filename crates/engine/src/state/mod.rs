@@ -16,6 +16,7 @@ use crate::admin::StoreCounters;
 use crate::channel::fanout::Fanout;
 use crate::channel::named_object::{Object, ObjectName};
 use crate::channel::reader::Reader;
+use crate::client::bridge_positions::BridgePositions;
 use crate::client::send_numbers::SendNumbers;
 use crate::collections::interner::Alike;
 use crate::collections::slots::Slots;
@@ -91,6 +92,8 @@ pub(crate) struct State {
     pub(crate) sessions: Sessions,
     /// The latest messages of producers that send again after a lost connection.
     pub(crate) send_numbers: SendNumbers,
+    /// Where the rules of bridges resume at their servers.
+    pub(crate) bridge_positions: BridgePositions,
     /// XA transactions that wait for their managers.
     pub(crate) prepared: Prepared,
     /// Rises when an address may mean something else than before.
@@ -161,6 +164,7 @@ impl State {
             topics: Topics::default(),
             sessions: Sessions::default(),
             send_numbers: SendNumbers::default(),
+            bridge_positions: BridgePositions::default(),
             prepared: Prepared::default(),
             definitions_changed: 0,
             joins: Table::default(),

@@ -123,6 +123,7 @@ impl State {
 
         self.access.visit(visit);
         self.send_numbers.visit(visit);
+        self.bridge_positions.visit(self.level, visit);
         for (broker, queue) in &self.links.ways {
             visit(Record::WayLearned { broker: broker.to_string(), queue: queue.to_string() });
         }

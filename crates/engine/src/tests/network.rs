@@ -385,6 +385,7 @@ fn arriving((tag, transfer): (u64, Transfer)) -> Arriving {
         retain: false,
         report: ReportOptions::default(),
         is_unanswered: false,
+        import: None,
         may_mean_topic: false,
         has_vendor_delay: false,
         has_ineffective: false,

@@ -47,6 +47,10 @@ pub struct BridgeRule {
     #[serde(default)]
     #[schemars(extend("x-is" = "selector"))]
     pub selector: Option<String>,
+    /// Messages per second at most. Without it: no limit.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = 1_000_000))]
+    pub rate: Option<u32>,
 }
 
 impl BridgeRule {
@@ -83,6 +87,10 @@ pub struct BridgeTopics {
     /// The beginning of the topics at the server.
     #[serde(default)]
     pub remote_prefix: String,
+    /// Messages per second at most. Without it: no limit.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = 1_000_000))]
+    pub rate: Option<u32>,
 }
 
 const fn confirmed() -> u8 {
@@ -144,8 +152,21 @@ pub struct BridgeSettings {
     pub enabled: bool,
     /// The login at the server.
     pub auth: Option<LinkAuth>,
-    /// The file with the authorities that count on the server's certificate. Blank: those of [tls].
+    /// CA certificates (PEM) used to verify the server. Blank: those of the system and of [tls].
     pub ca: String,
+    /// The ALPN protocol name to offer in the TLS handshake, such as x-amzn-mqtt-ca.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub alpn: Option<String>,
+    /// AMQP: the RabbitMQ virtual host.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub virtual_host: Option<String>,
+    /// A name for the server, used to detect loops. Give all bridges to one server the same name.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub server_name: Option<String>,
+    /// Whether it fetches publications that other brokers of this network have sent to the server. Without it: only if a link of this
+    /// broker has include or exclude.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub fetch_from_network: Option<bool>,
     /// The client id at the server, which owns the session and the durable subscriptions there. Blank: postroad:BROKER:BRIDGE.
     pub client_id: String,
     /// AMQP: messages that go from addresses here to addresses at the server.
@@ -157,7 +178,7 @@ pub struct BridgeSettings {
     /// MQTT 5: how long the server keeps the session without a connection. 0: no lasting session, also in 3.1.1.
     #[schemars(extend("x-unit" = "s"))]
     pub session_expiry: u32,
-    /// MQTT 3.1.1: connect as a bridge, so that the server sends nothing back and keeps the retain flag. Some servers refuse that.
+    /// MQTT 3.1.1: connect as a bridge, so that the server sends nothing back and keeps the retain flag. If the server refuses that, the bridge connects as a plain client.
     pub bridge_mode: bool,
     /// MQTT 3.1.1: the client id of the server's own bridge to this broker, like postroad:SERVER:BRIDGE. Its messages are not sent back.
     pub peer_client_id: String,
@@ -179,6 +200,10 @@ impl Default for BridgeSettings {
             enabled: true,
             auth: None,
             ca: String::new(),
+            alpn: None,
+            virtual_host: None,
+            server_name: None,
+            fetch_from_network: None,
             client_id: String::new(),
             send: Vec::new(),
             fetch: Vec::new(),
@@ -191,6 +216,15 @@ impl Default for BridgeSettings {
             backoff: Backoff::default(),
         }
     }
+}
+
+/// Where a rule that fetches resumes at its server.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum FetchPosition {
+    /// The rule first ran at this time, in milliseconds since 1970, and has stored no message of a stream.
+    Since(u64),
+    /// The offset of the next message in a stream.
+    Offset(u64),
 }
 
 /// A place of this broker from which a bridge takes messages.
@@ -247,6 +281,46 @@ impl BridgeSettings {
         let sent = self.send.iter().map(|rule| Outlet::new(rule.from.clone(), rule.selector()));
         sent.chain(self.topics_out().map(|topics| Outlet::new(format!("topic://{}", topics.local()), None)))
             .collect()
+    }
+
+    /// The key of each stored [`FetchPosition`], in the order of `fetch` or of [`Self::topics_in`]. The format must not change.
+    #[must_use]
+    pub fn position_keys(&self) -> Vec<String> {
+        let host = self.virtual_host.as_deref().unwrap_or_default();
+        let fetched = self.fetch.iter().enumerate().map(|(at, rule)| {
+            // The target is no part of the key, so a corrected target resumes at the same offset.
+            let same = |other: &&BridgeRule| other.from == rule.from;
+            format!("{}|{}|{host}", rule.from, self.fetch[..at].iter().filter(same).count())
+        });
+        fetched
+            .chain(self.topics_in().map(|topics| format!("{}|{}", topics.remote(), self.client_id)))
+            .collect()
+    }
+
+    /// Whether it has a setting that release 0.3 does not know.
+    #[must_use]
+    pub fn needs_level_3(&self) -> bool {
+        self.alpn.is_some()
+            || self.virtual_host.is_some()
+            || self.server_name.is_some()
+            || self.fetch_from_network.is_some()
+            || self.send.iter().chain(&self.fetch).any(|rule| rule.rate.is_some())
+            || self.topics.iter().any(|topics| topics.rate.is_some())
+    }
+
+    fn bad_name(&self) -> Option<Fault> {
+        if self.virtual_host.is_some() && self.speaks() != BridgeProtocol::Amqp {
+            return Some(Fault::new(
+                "virtual_host",
+                "applies only to AMQP",
+                "for MQTT, write the user as VHOST:USER",
+            ));
+        }
+        let names =
+            [("alpn", &self.alpn), ("virtual_host", &self.virtual_host), ("server_name", &self.server_name)];
+        let is_bad = |name: &str| name.is_empty() || name.len() > 255 || name.contains(char::is_control);
+        let (setting, _) = names.into_iter().find(|(_, name)| name.as_deref().is_some_and(is_bad))?;
+        Some(Fault::new(setting, "can't be used", "write 1 to 255 bytes of text"))
     }
 
     /// Two rules must not share a subscription, here or at the server.
@@ -336,6 +410,7 @@ impl Settings for BridgeSettings {
             self.bad_lists(),
             self.bad_rule(),
             self.bad_repetition(),
+            self.bad_name(),
             id,
             peer,
             auth,

@@ -105,7 +105,7 @@ pub struct LinkAuth {
     pub password_file: Option<String>,
     /// The environment variable that holds the password.
     pub password_env: Option<String>,
-    /// Instead of a password: the PEM file of a client certificate that names the user.
+    /// The PEM file of a client certificate. Without a password, it must name the user.
     pub certificate: Option<String>,
     /// The PEM file of that certificate's private key.
     pub key: Option<String>,
@@ -113,9 +113,9 @@ pub struct LinkAuth {
 
 impl LinkAuth {
     pub(super) fn fault(&self) -> Option<Fault> {
-        let proofs =
-            [&self.password_file, &self.password_env, &self.certificate].into_iter().flatten().count();
-        let bad = self.user.is_empty() || proofs != 1 || self.certificate.is_some() != self.key.is_some();
+        let passwords = [&self.password_file, &self.password_env].into_iter().flatten().count();
+        let has_proof = passwords == 1 || (passwords == 0 && self.certificate.is_some());
+        let bad = self.user.is_empty() || !has_proof || self.certificate.is_some() != self.key.is_some();
         bad.then(|| {
             Fault::new(
                 "auth",

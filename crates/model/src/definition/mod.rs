@@ -17,7 +17,9 @@ mod user;
 
 pub use addressing::{AliasSettings, BrokerAliasSettings, RemoteSettings, TemplateSettings};
 pub use authority::{AuthoritySettings, Right, names_people};
-pub use bridge::{BRIDGE_CLIENT, BridgeProtocol, BridgeRule, BridgeSettings, BridgeTopics, Outlet};
+pub use bridge::{
+    BRIDGE_CLIENT, BridgeProtocol, BridgeRule, BridgeSettings, BridgeTopics, FetchPosition, Outlet,
+};
 pub use endpoint::{Endpoint, Transport};
 pub use filter::{
     Border, Crossing, DestinationKind, DestinationPattern, LinkLimits, MAX_PATTERNS, Rule, Rules,

@@ -79,6 +79,15 @@ impl ApiArgs {
 
     /// The interface of the broker that is meant.
     pub(crate) fn connect(self) -> Outcome<Api> {
+        // The default HTTP port of a host may belong to another broker than an AMQP port that is not the default.
+        let url = self.target.0.url.as_deref().and_then(|url| url.parse::<Url>().ok());
+        if url.is_some_and(|url| !matches!(url.port, 5671 | 5672)) {
+            super::clients::check_same_broker(&self.target.0, &session(&self.target.0)?)?;
+        }
+        self.interface()
+    }
+
+    fn interface(self) -> Outcome<Api> {
         let Resolved(target) = self.target;
         let place = Place::parse(target.url.as_deref().unwrap_or(DEFAULT_URL))?;
         // The system's authorities are many files, which nobody needs without TLS.
@@ -106,18 +115,16 @@ impl ApiArgs {
     }
 }
 
-/// Asks the broker of an HTTP URL for the port of its AMQP listener with or without TLS. `None`: the usual one is to be tried.
-pub(crate) fn amqp_port(target: &Target, tls: bool) -> Outcome<Option<u16>> {
-    let api = ApiArgs { target: Resolved(target.clone()), at: None, json: false }.connect()?;
-    let session: Session = match api.view(&Path::of("session")) {
-        // Beside another port, the usual one for AMQP may be another broker's.
-        Err(_) if api.root.ends_with(&format!(":{DEFAULT_PORT}")) => return Ok(None),
-        answer => answer?,
-    };
-    let port = session.amqp.iter().find(|listener| listener.tls == tls).map(|listener| listener.port);
-    let kind = if tls { "with" } else { "without" };
-    port.map(Some)
-        .ok_or_else(|| Failure::failed(format!("the broker at {} has no AMQP listener {kind} TLS", api.root)))
+/// Asks the broker of an HTTP URL for its identity and its AMQP ports.
+pub(crate) fn session(target: &Target) -> Outcome<Session> {
+    ApiArgs { target: Resolved(target.clone()), at: None, json: false }
+        .interface()?
+        .view(&Path::of("session"))
+}
+
+/// An HTTP URL with its port and its path prefix, and without credentials.
+pub(crate) fn http_root(url: &str) -> Outcome<String> {
+    Ok(Place::parse(url)?.root)
 }
 
 /// Whether the broker of a target takes clients now. Without HTTP, whether it takes a connection.

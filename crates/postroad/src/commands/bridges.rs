@@ -92,7 +92,7 @@ const BRIDGE: Kind<Row> = Kind {
 };
 
 fn why(view: &BridgeView) -> String {
-    let said = [view.reason.clone(), view.refusals(), view.warning.clone()];
+    let said = [view.reason.clone(), view.refusals(), view.warning.clone(), view.session_warning.clone()];
     written(&said.into_iter().filter(|text| !text.is_empty()).collect::<Vec<_>>().join("; "))
 }
 

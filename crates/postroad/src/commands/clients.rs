@@ -4,12 +4,17 @@ mod bench;
 mod browse;
 mod connect;
 mod failure;
+mod import;
+mod json_body;
 mod json_line;
 mod parse;
 mod receive;
 mod send;
 mod show;
 pub(crate) mod transfer;
+
+pub(super) use connect::check_same_broker;
+pub(super) use import::ImportArgs;
 
 use std::future::Future;
 use std::process::ExitCode;

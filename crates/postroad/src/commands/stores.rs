@@ -1,7 +1,7 @@
 //! `postroad channel` and `postroad queue`.
 
 use super::api::{Api, ApiArgs, Path};
-use super::clients::transfer::{ExportArgs, ImportArgs};
+use super::clients::{ImportArgs, transfer::ExportArgs};
 use super::dead_letters::resend;
 use super::define::{Definition, Kind, Name};
 use super::events::{BrowseArgs, PurgeArgs};
@@ -256,34 +256,38 @@ impl QueueCommand {
 
 impl<S: Said> Verb<S> {
     fn run(self, args: ApiArgs, kind: &Kind<impl DeserializeOwned>) -> Outcome {
-        let (path, api) = (|name: &Name| kind.path(name), &args.clone().connect()?);
+        let path = |name: &Name| kind.path(name);
+        // Export and import need no HTTP listener.
+        let api = || args.clone().connect();
         match self {
-            Self::Create { definition, force } => definition.create(api, kind, force),
-            Self::Alter(definition) => definition.alter(api, kind),
-            Self::Show(name) => kind.show(api, &name),
+            Self::Create { definition, force } => definition.create(&api()?, kind, force),
+            Self::Alter(definition) => definition.alter(&api()?, kind),
+            Self::Show(name) => kind.show(&api()?, &name),
             Self::List(list) => match list.only_pattern() {
-                Some(pattern) => kind.list(api, pattern),
+                Some(pattern) => kind.list(&api()?, pattern),
                 None => {
                     let only = format!("kind = '{}'", kind.word);
-                    list.show(api, "stores", Some(&only), STORES, "there is none")
+                    list.show(&api()?, "stores", Some(&only), STORES, "there is none")
                 }
             },
-            Self::Delete(deletion) => deletion.run(api, kind),
-            Self::Purge { name, which, yes } if yes || !print::is_attended() || !asks_before_purge(api) => {
-                which.run(api, &path(&name).word("purge"))
+            Self::Delete(deletion) => deletion.run(&api()?, kind),
+            Self::Purge { name, which, yes }
+                if yes || !print::is_attended() || !asks_before_purge(&api()?) =>
+            {
+                which.run(&api()?, &path(&name).word("purge"))
             }
             Self::Purge { name, which, .. } => {
-                which.run_if_wanted(api, &path(&name).word("purge"), &name.name)
+                which.run_if_wanted(&api()?, &path(&name).word("purge"), &name.name)
             }
             Self::Export(export) => {
                 let path = path(&Name { name: export.name.clone() });
-                export.run(args, kind.word)?;
-                note_left_out(&api.get(&path), &[SCHEDULED]);
+                export.run(args.clone(), kind.word)?;
+                note_left_out(&api().and_then(|it| it.get(&path)), &[SCHEDULED]);
                 Ok(())
             }
             Self::Import(import) => import.run(args, kind.word),
-            Self::Browse { name, which } => which.run(api, path(&name).word("browse")),
-            Self::Scheduled { name, which } => which.run(api, &path(&name).word("scheduled")),
+            Self::Browse { name, which } => which.run(&api()?, path(&name).word("browse")),
+            Self::Scheduled { name, which } => which.run(&api()?, &path(&name).word("scheduled")),
         }
     }
 }

@@ -11,7 +11,7 @@ use std::path::PathBuf;
 #[derive(Debug, Args)]
 struct TargetFlags {
     /// The broker: http://HOST[:8161] or amqp://HOST[:5672], with TLS https:// or amqps://. Commands of clients ask an HTTP
-    /// listener for the AMQP port; those of operators take port 8161 of an AMQP host. Of several URLs with commas between
+    /// listener for a WebSocket; those of operators take port 8161 of an AMQP host. Of several URLs with commas between
     /// them, the first that is ready is taken [default: this machine]
     #[arg(long, global = true, env = "POSTROAD_URL", value_name = "URL")]
     url: Option<String>,

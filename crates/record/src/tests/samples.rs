@@ -112,6 +112,7 @@ names! {
     ForeignTaken,
     ForeignSubscribed,
     UpgradedFrom0_2,
+    BridgePosition,
 }
 
 const STORE: StoreKey = StoreKey(300);
@@ -244,6 +245,8 @@ pub(super) fn samples() -> Vec<Record> {
     let change = SessionChange::Stamped { opened: 5, cleaned: 4 };
     records.push(Record::Session { session: SessionKey(3), change });
     records.push(Record::UpgradedFrom0_2);
+    let position = Some(postroad_model::definition::FetchPosition::Offset(5));
+    records.push(Record::BridgePosition { bridge: "b".into(), key: "k".into(), position });
     records
 }
 

@@ -66,6 +66,7 @@ impl Bridges {
     pub(crate) fn wake(&self, name: &str) {
         if let Some(running) = self.running().get(name) {
             running.status.lock().warning.clear();
+            running.status.lock().session_warning.clear();
             running.wake.notify_waiters();
         }
     }
@@ -84,6 +85,7 @@ impl Bridges {
             view.since = now.wall.saturating_sub(now.mono.saturating_sub(status.since));
             view.next_call_in_ms = status.next_call.map(|next| next.saturating_sub(now.mono));
             view.counters = status.counters;
+            view.session_warning = status.session_warning;
             for (flow, known) in
                 view.flows.iter_mut().zip(status.flows).filter(|_| status.state == LinkState::Running)
             {

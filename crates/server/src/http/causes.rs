@@ -5,7 +5,7 @@ use super::body::Params;
 use super::errors::ApiResult;
 use super::paging;
 use axum::Json;
-use postroad_api::{Page, Selection, StoreKind, ask};
+use postroad_api::{DeadLetterView, Page, Selection, StoreKind, ask};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -31,14 +31,43 @@ pub(super) struct Cause {
     reason: String,
     /// Where they were going.
     dest: String,
-    /// The fate of the latest of them.
+    /// The error that they have in common.
     text: String,
+    /// The selector that matches exactly the letters with this cause.
+    filter: String,
     /// When the first and the latest died, in wall-clock milliseconds.
     first: u64,
     latest: u64,
     /// The event ids of the first and the latest, for a retry.
     from: u64,
     to: u64,
+}
+
+/// A text for all letters with a reason that is the whole cause. Their own texts differ only in sizes and client names.
+fn summary(reason: &str) -> Option<&'static str> {
+    match reason {
+        "MAX_ATTEMPTS" => Some("all delivery attempts failed, and the consumers named no error"),
+        "MSG_TOO_BIG" => Some("the message is larger than its destination allows"),
+        _ => None,
+    }
+}
+
+/// The selector for all letters with the same cause as this one.
+fn filter(dead: &DeadLetterView) -> String {
+    let mut fields = vec![
+        ("reason", Some(&dead.reason)),
+        ("dest", Some(&dead.dest)),
+        ("dest_broker", dead.dest_broker.as_ref()),
+        ("named_object", dead.named_object.as_ref()),
+    ];
+    if summary(&dead.reason).is_none() {
+        fields.push(("text", Some(&dead.text)));
+    }
+    let terms = fields.into_iter().map(|(name, value)| match value {
+        Some(value) => format!("postroad_dl_{name} = '{}'", value.replace('\'', "''")),
+        None => format!("postroad_dl_{name} IS NULL"),
+    });
+    terms.collect::<Vec<_>>().join(" AND ")
 }
 
 /// The causes, most letters first.
@@ -48,7 +77,7 @@ pub(super) async fn causes(app: App, Params(params): Params<CauseParams>) -> Api
         Some(queue) => queue,
         None => app.admin.ask(ask::status()).await?.dead_letter_queue,
     };
-    let mut causes: BTreeMap<(String, String), Cause> = BTreeMap::new();
+    let mut causes: BTreeMap<String, Cause> = BTreeMap::new();
     let (mut letters, mut after) = (0, None);
     loop {
         let page = Page { after, limit: max - letters };
@@ -58,11 +87,13 @@ pub(super) async fn causes(app: App, Params(params): Params<CauseParams>) -> Api
         for event in items {
             // Messages that a client sent there itself have no dead-letter header.
             let Some(dead) = event.dead_letter else { continue };
-            let cause = causes.entry((dead.reason.clone(), dead.dest.clone())).or_insert_with(|| Cause {
+            let summary = summary(&dead.reason);
+            let cause = causes.entry(filter(&dead)).or_insert_with_key(|filter| Cause {
+                filter: filter.clone(),
                 letters: 0,
                 reason: dead.reason,
                 dest: dead.dest,
-                text: String::new(),
+                text: dead.text.clone(),
                 first: dead.time,
                 latest: 0,
                 from: event.id,
@@ -70,9 +101,12 @@ pub(super) async fn causes(app: App, Params(params): Params<CauseParams>) -> Api
             });
             cause.letters += 1;
             cause.first = cause.first.min(dead.time);
-            cause.to = event.id;
-            if dead.time >= cause.latest {
-                (cause.latest, cause.text) = (dead.time, dead.text);
+            cause.latest = cause.latest.max(dead.time);
+            // A queue is browsed by priority, so the ids are not in order.
+            cause.from = cause.from.min(event.id);
+            cause.to = cause.to.max(event.id);
+            if let Some(summary) = summary.filter(|_| cause.text != dead.text) {
+                summary.clone_into(&mut cause.text);
             }
         }
         after = next;

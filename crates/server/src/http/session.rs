@@ -113,7 +113,8 @@ pub(super) async fn show(
         broker: app.info.name.clone(),
         user,
         open: app.info.logins.is_open(),
-        amqp
+        amqp,
+        instance: crate::reactor::protocols::INSTANCE.clone(),
     })))
 }
 

@@ -187,7 +187,13 @@ impl Caller {
     async fn serve(&self, address: &str, login: &InitiateSasl) -> Option<String> {
         let Self { reactor, home, settings, .. } = self;
         let subprotocol = if settings.speaks() == BridgeProtocol::Amqp { "amqp" } else { "mqtt" };
-        let access = Access { ca: &settings.ca, auth: settings.auth.as_ref(), subprotocol };
+        let access = Access {
+            ca: &settings.ca,
+            auth: settings.auth.as_ref(),
+            subprotocol,
+            trusts_system: true,
+            alpn: settings.alpn.as_deref(),
+        };
         let connecting = async {
             dial::connect(settings.endpoint(address).map_err(|refusal| refusal.message)?, access, reactor)
                 .await

@@ -53,7 +53,8 @@ async fn call(dial: &Dial, reactor: &Rc<Reactor>) -> Result<(), String> {
     let mut reasons = Vec::new();
     for address in &dial.settings.address {
         let mut stop = reactor.stop.clone();
-        let access = Access { ca: &link.ca, auth: link.auth.as_ref(), subprotocol: "amqp" };
+        let access =
+            Access { ca: &link.ca, auth: link.auth.as_ref(), subprotocol: "amqp", ..Access::default() };
         let endpoint = Endpoint::parse(address).map_err(|refusal| refusal.message)?;
         let mut ended = None;
         // The broker at an address of ActiveMQ may have been replaced. Its port serves AMQP then.
@@ -150,7 +151,7 @@ pub(super) struct Peer {
 }
 
 /// The settings for the layers below the protocol.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Default)]
 pub(super) struct Access<'a> {
     /// The file with the authorities that count; blank for those of the broker.
     pub(super) ca: &'a str,
@@ -158,6 +159,10 @@ pub(super) struct Access<'a> {
     pub(super) auth: Option<&'a LinkAuth>,
     /// The subprotocol of WebSocket.
     pub(super) subprotocol: &'static str,
+    /// With a blank `ca`, the system's CAs count besides the broker's.
+    pub(super) trusts_system: bool,
+    /// The ALPN protocol name to offer.
+    pub(super) alpn: Option<&'a str>,
 }
 
 /// Connects to an address of a link or a bridge.
@@ -186,7 +191,7 @@ pub(super) async fn connect(
         let peer = stream.peer_addr().ok().filter(|_| proxy.is_none());
         let address = peer.map_or_else(|| authority.clone(), |peer| peer.to_string());
         let wire = if tls {
-            Wire::Tls(reactor.certificates.connect_as(stream, &host, access.ca, access.auth).await?)
+            Wire::Tls(reactor.certificates.connect_as(stream, &host, access).await?)
         } else {
             Wire::Plain(stream)
         };

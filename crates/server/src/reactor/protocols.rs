@@ -238,6 +238,10 @@ fn dead_letter_queue(config: &Config) -> &str {
     if is_defined { openwire::DEAD_LETTERS } else { &config.broker.dead_letter_queue }
 }
 
+/// A random id of this process. Broker names do not tell unrelated brokers apart.
+pub(crate) static INSTANCE: std::sync::LazyLock<String> =
+    std::sync::LazyLock::new(|| uuid::Uuid::new_v4().to_string());
+
 /// The settings of AMQP's adapter.
 #[must_use]
 fn adapter_config(config: &Config) -> AdapterConfig {
@@ -259,6 +263,7 @@ fn adapter_config(config: &Config) -> AdapterConfig {
         dead_letters: dead_letter_view(config),
         anyone_may_link: open,
         compatibility: config.broker.compatibility.unwrap_or_default(),
+        instance: INSTANCE.clone(),
         ..AdapterConfig::default()
     }
 }

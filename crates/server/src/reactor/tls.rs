@@ -2,9 +2,9 @@
 
 pub(crate) use crate::auth::certificates::Certificates;
 use crate::auth::login::Certified;
+use crate::reactor::dial::Access;
 use crate::reactor::stream::{Movable, Stream, present};
 use bytes::BytesMut;
-use postroad_model::definition::LinkAuth;
 use postroad_tls::{Facts, FileError, Identity, ServerName, Trust};
 use std::io::{self, IoSlice};
 use std::net::SocketAddr;
@@ -30,23 +30,22 @@ impl Certificates {
     /// Does the handshake with a neighbour, which must prove that it is `host`. The authorities in the file `ca` count, and
     /// those of `[tls]` if it names none.
     pub(crate) async fn connect(&self, stream: TcpStream, host: &str, ca: &str) -> Result<Box<Tls>, String> {
-        self.connect_as(stream, host, ca, None).await
+        self.connect_as(stream, host, Access { ca, ..Access::default() }).await
     }
 
     /// The same, and shows the certificate of a link's login, if that has one. The files are read for each call.
-    pub(crate) async fn connect_as(
+    pub(super) async fn connect_as(
         &self,
         stream: TcpStream,
         host: &str,
-        ca: &str,
-        auth: Option<&LinkAuth>,
+        Access { ca, auth, trusts_system, alpn, .. }: Access<'_>,
     ) -> Result<Box<Tls>, String> {
         let name = ServerName::try_from(host.to_owned()).map_err(|_| format!("'{host}' is no host name"))?;
         let (usual, ca) = (self.trust(), ca.to_owned());
         let own = auth.and_then(|auth| auth.certificate.clone().zip(auth.key.clone()));
         let read = move || -> Result<Trust, FileError> {
             let trust = if ca.is_empty() {
-                usual.unwrap_or_else(Trust::of_system)
+                usual.map_or_else(Trust::of_system, |own| if trusts_system { own.and_system() } else { own })
             } else {
                 Trust::of_file(ca.as_ref())?
             };
@@ -54,7 +53,10 @@ impl Certificates {
             Ok(trust.showing(Identity::read(certificate.as_ref(), key.as_ref())?))
         };
         let read = tokio::task::spawn_blocking(read).await.map_err(|gone| gone.to_string())?;
-        let trust = read.map_err(|error| error.to_string())?;
+        let mut trust = read.map_err(|error| error.to_string())?;
+        if let Some(protocol) = alpn {
+            trust = trust.with_alpn(protocol);
+        }
         let connecting = TlsConnector::from(trust.config()).connect(name, Socket::new(stream));
         let connected = connecting.await.map_err(|error| reason(&error))?;
         Ok(Box::new(connected.into()))

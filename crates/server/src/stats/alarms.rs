@@ -7,7 +7,7 @@ use postroad_api::{Alarm, LinkState, Severity, StoreKind};
 use postroad_model::id::WallMs;
 
 /// All codes.
-pub(crate) const CODES: [&str; 25] = [
+pub(crate) const CODES: [&str; 26] = [
     "CERTIFICATE_EXPIRES",
     "CERTIFICATE_UNUSABLE",
     "DISK_FULL",
@@ -25,6 +25,7 @@ pub(crate) const CODES: [&str; 25] = [
     "LINK_WARNED",
     "BRIDGE_CUT",
     "BRIDGE_REFUSED",
+    "BRIDGE_SESSION",
     "XMITQ_UNSERVED",
     "BROKER_ABSENT",
     "JOIN_WAITS",
@@ -70,6 +71,7 @@ pub(super) fn find(table: &Table) -> Vec<Alarm> {
     alarms.extend(table.links().filter_map(|link| refused(link, now)));
     alarms.extend(table.links().filter_map(warned));
     alarms.extend(table.bridges.iter().filter_map(|bridge| bridge.alarm(now)));
+    alarms.extend(table.bridges.iter().filter_map(super::bridges::BridgeLine::session_alarm));
     let unserved = table.status().into_iter().flat_map(|status| &status.unserved);
     alarms.extend(unserved.filter_map(|name| without_link(table.store(StoreKind::Queue, name)?, now)));
     alarms.extend(
@@ -91,6 +93,7 @@ pub(super) fn over(alarm: &Alarm) -> String {
         "LINK_WARNED" => alarm.what.replace("has a warning", "has no warning any more"),
         "BRIDGE_CUT" => format!("Bridge {object} is not cut any more"),
         "BRIDGE_REFUSED" => format!("No rule of bridge {object} waits any more"),
+        "BRIDGE_SESSION" => format!("The session alarm of bridge {object} was cleared"),
         "XMITQ_UNSERVED" => format!("{object} has a link again, or is empty"),
         "MEMBER_SILENT" => format!("Member {object} answers again, or was removed"),
         "BROKER_ABSENT" => format!("Broker {object} is back, or was retired"),

@@ -35,6 +35,20 @@ impl BridgeLine {
         self.view.state == LinkState::Running
     }
 
+    pub(super) fn session_alarm(&self) -> Option<Alarm> {
+        let warning = &self.view.session_warning;
+        (!warning.is_empty()).then(|| Alarm {
+            code: "BRIDGE_SESSION".into(),
+            severity: Severity::Warn,
+            noun: "bridge".into(),
+            object: self.name.clone(),
+            since: self.view.since,
+            what: format!("The MQTT session of bridge {} was shortened or lost", self.name),
+            why: format!("{}. `bridge start` clears this alarm.", capital(warning)),
+            ..Alarm::default()
+        })
+    }
+
     pub(super) fn alarm(&self, now: WallMs) -> Option<Alarm> {
         let (name, view) = (&self.name, &self.view);
         let (code, since, what, mut why) = if self.runs() {

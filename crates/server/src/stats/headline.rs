@@ -30,6 +30,9 @@ const SENTENCES: &[(&str, Sentence)] = &[
     ("LINK_REFUSED", |(count, _), _| counted(count, "neighbour refuses", "neighbours refuse", "messages.")),
     ("BRIDGE_CUT", |(count, _), _| counted(count, "bridge is", "bridges are", "cut.")),
     ("BRIDGE_REFUSED", |(count, _), _| counted(count, "bridge has", "bridges have", "a rule that waits.")),
+    ("BRIDGE_SESSION", |(count, _), _| {
+        counted(count, "bridge has", "bridges have", "a shortened or lost session.")
+    }),
     ("XMITQ_UNSERVED", |(count, _), _| {
         counted(count, "transmission queue has", "transmission queues have", "messages and no link.")
     }),

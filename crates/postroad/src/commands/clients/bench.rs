@@ -227,12 +227,12 @@ impl BenchArgs {
     }
 
     async fn client(&self, role: &str, number: u32) -> Result<Client, Failure> {
-        let mut options = self.connect.options()?;
+        let mut options = self.connect.options();
         options.excess_credit = self.excess_credit;
         // On a long line the session's window would be used up before the credit is.
         options.incoming_window = options.incoming_window.max(self.credit.saturating_mul(2));
         options.container_id = format!("{}-{role}-{number}", options.container_id);
-        Ok(Client::connect(&options).await?)
+        self.connect.connect_direct(options).await
     }
 
     fn address_for(&self, number: u32) -> String {

@@ -1,14 +1,17 @@
 //! Which broker, and who we are there.
 
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use clap::Args;
-use postroad_client::{Client, ConnectOptions, Url, UrlError};
+use postroad_client::{Client, ConnectOptions, Error, Url};
 
-use super::failure::Failure;
+use super::failure::{Failure, failed};
 use super::parse;
-use crate::commands::api::amqp_port;
+use crate::commands::api::{http_root, session};
 use crate::commands::target::{Resolved, Target};
+use postroad_api::Session;
+use postroad_model::url::UrlParts;
 use postroad_tls::Trust;
 
 /// Where the broker is.
@@ -25,13 +28,21 @@ pub(super) struct ConnectArgs {
     connect_timeout: Duration,
 }
 
-/// The broker's AMQP listener, with the login in the URL.
+/// The broker's AMQP or HTTP listener, with the login in the URL.
 #[derive(Clone, Debug)]
 struct AmqpTarget {
     url: Url,
     trust: Option<Trust>,
-    /// Why the HTTP listener has not told the port. It is no fault of usage, so it is reported later.
-    failure: Option<Failure>,
+    http: Option<Arc<HttpListener>>,
+}
+
+/// The HTTP listener that a URL names.
+#[derive(Debug)]
+struct HttpListener {
+    target: Target,
+    root: String,
+    /// The broker's identity and AMQP ports, once they were needed.
+    session: OnceLock<Result<Session, Failure>>,
 }
 
 impl TryFrom<Target> for AmqpTarget {
@@ -40,30 +51,75 @@ impl TryFrom<Target> for AmqpTarget {
     fn try_from(target: Target) -> Result<Self, String> {
         let text =
             target.amqp_url.as_ref().or(target.url.as_ref()).map_or("amqp://127.0.0.1:5672", String::as_str);
-        let mut url = url(text).map_err(|error| format!("invalid --url: {error}"))?;
-        let mut failure = None;
-        if matches!(text.split_once("://"), Some(("http" | "https", _))) {
-            match amqp_port(&target, url.tls) {
-                Ok(port) => url.port = port.unwrap_or(url.port),
-                Err(refused) => failure = Some(refused.and(". So the AMQP port is unknown")),
+        let parse = |text: &str| text.parse::<Url>().map_err(|error| format!("invalid --url: {error}"));
+        let (mut url, http) = match text.split_once("://") {
+            Some((scheme @ ("http" | "https"), rest)) => {
+                let root = http_root(text).map_err(|failure| failure.what().to_owned())?;
+                let port = parse(UrlParts::of(&root).address)?.port;
+                let target = Target { url: Some(text.to_owned()), ..target.clone() };
+                let http = HttpListener { target, root, session: OnceLock::new() };
+                (Url { tls: scheme == "https", port, ..parse(rest)? }, Some(Arc::new(http)))
             }
-        }
+            _ => (parse(text)?, None),
+        };
         if url.user.is_none() && target.user.is_some() {
             (url.user, url.password) = (target.user, target.password);
         }
-        Ok(Self { url, trust: target.trust, failure })
+        Ok(Self { url, trust: target.trust, http })
     }
 }
 
-fn url(text: &str) -> Result<Url, UrlError> {
-    match text.split_once("://") {
-        Some((scheme @ ("http" | "https"), rest)) => {
-            let mut url: Url = rest.parse()?;
-            url.tls = scheme == "https";
-            url.port = if url.tls { 5671 } else { 5672 };
-            Ok(url)
+/// Whether an AMQP connection leads to the broker that has described itself over HTTP. Before 0.4, brokers state only their names.
+fn is_same_broker(client: &Client, session: &Session) -> bool {
+    let open = client.peer();
+    let instance = open.properties.as_ref().and_then(|all| all.get("postroad:instance")?.as_str());
+    open.container_id == session.broker && instance.unwrap_or_default() == session.instance
+}
+
+/// Fails unless the AMQP URL of `target` names the broker of `session`.
+pub(crate) fn check_same_broker(target: &Target, session: &Session) -> Result<(), Failure> {
+    let args = ConnectArgs::of(target.clone())?;
+    if session.amqp.iter().any(|listener| listener.port == args.target.0.url.port) {
+        return Ok(());
+    }
+    // The AMQP port may be a mapped one.
+    super::block_on(async {
+        let client = args.connect().await?;
+        let is_same = is_same_broker(&client, session);
+        client.close().await?;
+        if is_same {
+            return Ok(());
         }
-        _ => text.parse(),
+        let what = format!(
+            "the default HTTP port belongs to broker '{}', and {} is another broker",
+            session.broker,
+            args.broker()
+        );
+        Err(failed(what, "name its HTTP listener with --url http://HOST:PORT"))
+    })
+}
+
+impl HttpListener {
+    /// Connects to the AMQP port that the broker names. Behind a mapped port or a tunnel, that number may lead to another broker.
+    async fn connect_direct(&self, mut options: ConnectOptions) -> Result<Client, Failure> {
+        let advice = "let WebSocket through to the HTTP listener, or name the AMQP listener with --url amqp://HOST:PORT";
+        let session = self.session.get_or_init(|| session(&self.target)).as_ref().map_err(Clone::clone)?;
+        let Some(listener) = session.amqp.iter().find(|listener| listener.tls == options.url.tls) else {
+            let kind = if options.url.tls { "with" } else { "without" };
+            return Err(failed(
+                format!("the broker at {} has no AMQP listener {kind} TLS", self.root),
+                advice,
+            ));
+        };
+        options.url.port = listener.port;
+        let client = Client::connect(&options).await?;
+        if is_same_broker(&client, session) {
+            return Ok(client);
+        }
+        Err(failed(
+            format!("{} is another broker than '{}' at {}", options.url, session.broker, self.root),
+            advice,
+        ))
     }
 }
 
@@ -76,36 +132,38 @@ impl ConnectArgs {
 
     /// The broker, without user and password.
     pub(super) fn broker(&self) -> String {
-        self.target.0.url.to_string()
+        let target = &self.target.0;
+        target.http.as_ref().map_or_else(|| target.url.to_string(), |http| http.root.clone())
     }
 
-    pub(super) fn options(&self) -> Result<ConnectOptions, Failure> {
-        if let Some(failure) = &self.target.0.failure {
-            return Err(failure.clone());
-        }
+    pub(super) fn options(&self) -> ConnectOptions {
         let mut options = ConnectOptions::new(self.target.0.url.clone());
         options.timeout = self.connect_timeout;
         options.trust.clone_from(&self.target.0.trust);
         if let Some(id) = &self.client_id {
             options.container_id.clone_from(id);
         }
-        Ok(options)
+        options
     }
 
+    /// Connects. With an HTTP URL, AMQP runs over that same port, unless a proxy refuses WebSocket.
     pub(super) async fn connect(&self) -> Result<Client, Failure> {
-        Ok(Client::connect(&self.options()?).await?)
+        let options = self.options();
+        if let Some(http) = &self.target.0.http {
+            match Client::connect_websocket(&options, &format!("{}/ws", UrlParts::of(&http.root).path)).await
+            {
+                Err(Error::Unreachable { .. } | Error::TimedOut { .. }) => {}
+                connected => return Ok(connected?),
+            }
+        }
+        self.connect_direct(options).await
     }
-}
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn addresses_of_the_rest_interface_name_the_host() {
-        assert_eq!(url("http://h:8161/x").map(|url| url.authority()), Ok("h:5672".to_owned()));
-        assert_eq!(url("https://h:8161").map(|url| url.to_string()), Ok("amqps://h:5671".to_owned()));
-        assert_eq!(url("amqp://h:99").map(|url| url.authority()), Ok("h:99".to_owned()));
-        assert!(url("mqtt://h").is_err());
+    /// Connects to the broker's AMQP listener, without WebSocket.
+    pub(super) async fn connect_direct(&self, options: ConnectOptions) -> Result<Client, Failure> {
+        match &self.target.0.http {
+            Some(http) => http.connect_direct(options).await,
+            None => Ok(Client::connect(&options).await?),
+        }
     }
 }

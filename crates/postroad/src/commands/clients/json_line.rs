@@ -3,36 +3,59 @@
 //! A line has the members of `receive --json`, for people and for `jq`. JSON has fewer types than AMQP, so the member `amqp` holds the
 //! whole message. An import sends that, with those members that were edited.
 
+use std::io::{self, BufRead, Write};
+
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use postroad_client::codec::message::{Body, Header, Message, MessageId};
-use postroad_client::codec::{Decode, Encode, Map, Symbol, Value};
-use serde::Deserialize;
+use base64::write::EncoderWriter;
+use postroad_client::codec::message::{Header, Message, MessageId};
+use postroad_client::codec::{Map, Symbol, Value};
+use postroad_text::JsonObjects;
 use serde_json::Value as Json;
 
+use super::json_body::{Split, write_json};
 use super::{send, show};
 
 type Members = serde_json::Map<String, Json>;
 
-/// The line of a delivered message.
-pub(super) fn write(message: Message) -> String {
-    let message = as_sent(message);
-    let mut line = show::to_json(&message);
-    line["amqp"] = STANDARD.encode(message.to_bytes()).into();
-    // JSON escapes only the first 32 control characters, and terminals obey the others, too.
-    let line = line.to_string();
-    let escape = |c: char| if c.is_control() { format!("\\u{:04x}", u32::from(c)) } else { c.to_string() };
-    if line.contains(char::is_control) { line.chars().map(escape).collect() } else { line }
+/// Writes the line of a delivered message. `amqp` comes before `body`, so that an import need not keep both.
+pub(super) fn write(out: &mut impl Write, mut message: Split) -> io::Result<()> {
+    message.head = as_sent(message.head);
+    out.write_all(b"{\"amqp\":\"")?;
+    let mut encoder = EncoderWriter::new(&mut *out, &STANDARD);
+    message.parts().iter().try_for_each(|part| encoder.write_all(part))?;
+    encoder.finish()?.write_all(b"\"")?;
+    drop(encoder);
+    for (name, value) in show::to_json(&message.head).as_object().into_iter().flatten() {
+        write!(out, ",\"{name}\":")?;
+        if name == "body" { message.write_body(out) } else { write_json(out, &value.to_string()) }?;
+    }
+    out.write_all(b"}\n")
+}
+
+/// Whether an import restores this annotation of the broker: the topic, or a field of the dead-letter header.
+pub(super) fn is_restored(key: &Value) -> bool {
+    key.as_str().is_some_and(|key| key == "x-opt-postroad-topic" || key.starts_with("x-opt-postroad-dl-"))
 }
 
 /// A message without what the broker has added to its delivery, and without a delay that is over.
-fn as_sent(message: Message) -> Message {
+fn as_sent(mut message: Message) -> Message {
+    let mut keys = message.message_annotations.iter().flat_map(Map::iter).map(|(key, _)| key.as_str());
+    if keys.any(|key| key == Some("x-opt-postroad-dl-reason"))
+        && let Some(properties) = &mut message.application_properties
+    {
+        // With expose_properties, a delivery has the header a second time.
+        properties.0.retain(|(key, _)| !key.as_str().is_some_and(|key| key.starts_with("postroad_dl_")));
+    }
     let is_senders = |key: &Value| {
         key.as_str().is_none_or(|key| !key.starts_with("x-opt-postroad-") && key != send::DELAY.as_str())
     };
     let mut annotations = Map::new();
-    for (key, value) in
-        message.message_annotations.iter().flat_map(Map::iter).filter(|(key, _)| is_senders(key))
+    for (key, value) in message
+        .message_annotations
+        .iter()
+        .flat_map(Map::iter)
+        .filter(|(key, _)| is_senders(key) || is_restored(key))
     {
         annotations.insert(key.clone(), value.clone());
     }
@@ -44,86 +67,168 @@ fn as_sent(message: Message) -> Message {
     }
 }
 
-/// The message of a line, or what is wrong with it.
-pub(super) fn read(text: &str) -> Result<Message, String> {
-    let mut members: Members =
-        serde_json::from_str(text).map_err(|error| format!("it is no JSON object: {error}"))?;
-    let Some(amqp) = members.remove("amqp") else {
-        if members.contains_key("delivery_count") {
+/// A message of an import.
+pub(super) struct Line {
+    pub(super) message: Split,
+    /// False for a message that a person or another program has written.
+    pub(super) is_exported: bool,
+}
+
+/// The members of a line.
+#[derive(Default)]
+struct Written {
+    amqp: Option<Split>,
+    /// `None` also where it is known to be unchanged.
+    body: Option<Json>,
+    /// A body that is no string, as it was written.
+    body_source: String,
+    others: Members,
+}
+
+impl Written {
+    fn read_member(&mut self, name: &str, input: &mut JsonObjects<impl BufRead>) -> io::Result<()> {
+        match (name, &self.amqp) {
+            ("amqp", _) => self.amqp = Some(read_amqp(input)?),
+            ("body", Some(message)) if input.is_string()? => {
+                self.body = message.read_body(input)?.map(Json::String)
+            }
+            ("body", None) if input.is_string()? => self.body = Some(input.string()?.into()),
+            ("body", _) => {
+                let (value, source) = input.value()?;
+                self.body = Some(value);
+                self.body_source = source;
+            }
+            _ => {
+                let (value, source) = input.value()?;
+                // An id keeps its digits, however many there are.
+                let is_id = value.is_f64() && name.ends_with("_id") && self.amqp.is_none();
+                self.others.insert(name.to_owned(), if is_id { source.into() } else { value });
+            }
+        }
+        Ok(())
+    }
+}
+
+fn read_amqp(input: &mut JsonObjects<impl BufRead>) -> io::Result<Split> {
+    let no_base64 = |_| io::Error::other("it is no Base64");
+    let mut bytes: Vec<u8> = Vec::new();
+    let mut rest = Vec::new();
+    input.string_in_chunks(|chunk| {
+        rest.extend_from_slice(chunk.as_bytes());
+        if bytes.capacity() - bytes.len() < rest.len() {
+            // As in `JsonObjects::string`.
+            bytes.reserve(3 * bytes.len());
+        }
+        STANDARD.decode_vec(rest.drain(..rest.len() / 4 * 4), &mut bytes).map_err(no_base64)
+    })?;
+    STANDARD.decode_vec(rest, &mut bytes).map_err(no_base64)?;
+    Split::of(&bytes.into()).map_err(|error| io::Error::other(format!("it is no message: {error}")))
+}
+
+/// The message of the object that `input` has entered, or what is wrong with it.
+pub(super) fn read(input: &mut JsonObjects<impl BufRead>) -> Result<Line, String> {
+    let mut written = Written::default();
+    let mut place = String::new();
+    while let Some(name) = input.next_member().map_err(|error| format!("{error}{place}"))? {
+        written.read_member(&name, input).map_err(|error| about(&name, error))?;
+        place = format!(" after member '{}'", name.escape_debug());
+    }
+    let Written { amqp, body, body_source, mut others } = written;
+    let text = |body| if let Json::String(text) = body { text } else { body_source };
+    let Some(mut message) = amqp else {
+        if others.contains_key("delivery_count") {
             return Err("a line of an export needs its member 'amqp': keep it, and edit the others".into());
         }
-        let header = Some(Header { durable: true, ..Header::default() });
-        let is_data =
-            ["content_type", "body"].iter().all(|name| members.get(*name).is_some_and(Json::is_string));
-        let body = if is_data { Body::Data(Vec::new()) } else { Body::Value(Value::Null) };
-        return edit(Message { header, body, ..Message::default() }, members, &Json::Null);
+        others.retain(|_, value| !value.is_null());
+        let mut message = Split::default();
+        message.head.header = Some(Header { durable: true, ..Header::default() });
+        match body.filter(|body| !body.is_null()) {
+            Some(body) => message.set_text(text(body), others.contains_key("content_type"))?,
+            None => message.set_null(),
+        }
+        edit(&mut message.head, others, &Json::Null)?;
+        return Ok(Line { message, is_exported: false });
     };
-    let bytes = amqp.as_str().and_then(|text| STANDARD.decode(text).ok()).ok_or("'amqp' is no Base64")?;
-    let message = Message::decode_all(&bytes).map_err(|error| format!("'amqp' is no message: {error}"))?;
     // Both are read from text, so that fractions compare equal.
-    let shown: Json = serde_json::from_str(&show::to_json(&message).to_string()).unwrap_or_default();
-    members.retain(|name, value| shown[name] != *value);
-    if let Some((name, _)) = members.iter().find(|(_, value)| value.is_null()) {
+    let shown: Json = serde_json::from_str(&show::to_json(&message.head).to_string()).unwrap_or_default();
+    others.retain(|name, value| shown[name] != *value);
+    match body.filter(|body| !message.has_body(body)) {
+        Some(Json::Null) => return Err("'body' can be changed, but not removed".into()),
+        Some(body) => message.edit_body(text(body))?,
+        None => {}
+    }
+    if let Some((name, _)) = others.iter().find(|(_, value)| value.is_null()) {
         return Err(format!("'{name}' can be changed, but not removed"));
     }
-    if members.is_empty() { Ok(message) } else { edit(message, members, &shown["properties"]) }
+    edit(&mut message.head, others, &shown["properties"])?;
+    Ok(Line { message, is_exported: true })
 }
 
-/// The members that a person or a program may write.
-#[derive(Default, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-struct Written {
-    body: Option<String>,
-    message_id: Option<String>,
-    correlation_id: Option<String>,
-    subject: Option<String>,
-    reply_to: Option<String>,
-    group_id: Option<String>,
-    content_type: Option<String>,
-    durable: Option<bool>,
-    priority: Option<u8>,
-    ttl_ms: Option<u32>,
-    properties: Option<Members>,
+fn about(member: &str, error: impl std::fmt::Display) -> String {
+    format!("member '{}': {error}", member.escape_debug())
 }
 
-/// Gives a message these members. A property that is as `shown` keeps its value, and each keeps its type.
-fn edit(mut message: Message, members: Members, shown: &Json) -> Result<Message, String> {
-    let written: Written = serde_json::from_value(members.into()).map_err(|error| error.to_string())?;
+/// Gives a message these members. `shown` are its properties as an export has them.
+fn edit(message: &mut Message, members: Members, shown: &Json) -> Result<(), String> {
+    members
+        .into_iter()
+        .try_for_each(|(name, value)| set(message, &name, value, shown).map_err(|error| about(&name, error)))
+}
+
+fn set(message: &mut Message, name: &str, value: Json, shown: &Json) -> Result<(), String> {
     let header = message.header.get_or_insert_default();
-    header.durable = written.durable.unwrap_or(header.durable);
-    header.priority = written.priority.unwrap_or(header.priority);
-    header.ttl = written.ttl_ms.or(header.ttl);
-    let content_type = written.content_type.map(|text| Symbol::new(text.as_str())).transpose();
-    let content_type = content_type.map_err(|_| "a content type has ASCII characters only")?;
     let fields = message.properties.get_or_insert_default();
-    fields.content_type = content_type.or(fields.content_type.take());
-    fields.message_id = written.message_id.map(MessageId::String).or(fields.message_id.take());
-    fields.correlation_id = written.correlation_id.map(MessageId::String).or(fields.correlation_id.take());
-    fields.subject = written.subject.or(fields.subject.take());
-    fields.reply_to = written.reply_to.or(fields.reply_to.take());
-    fields.group_id = written.group_id.or(fields.group_id.take());
-    if let Some(members) = written.properties {
-        let (old, mut new) = (message.application_properties.take().unwrap_or_default(), Map::new());
-        for (name, value) in members {
-            let value = match old.iter().find(|(key, _)| key.as_str() == Some(&name)) {
-                Some((_, old)) if is_same(&shown[&name], &value) => old.clone(),
-                Some((_, old)) => like(old, &value).ok_or_else(|| {
-                    format!("property '{name}' keeps its type, and {value} does not fit it")
-                })?,
-                None => property(&name, value)?,
-            };
-            new.insert(name.as_str(), value);
+    let text = || scalar::<String>(&value, "a string");
+    match name {
+        "durable" => header.durable = scalar(&value, "true or false")?,
+        "priority" => header.priority = scalar(&value, "a whole number from 0 to 9")?,
+        "ttl_ms" => header.ttl = Some(scalar(&value, "a whole number from 0 to 4294967295")?),
+        "message_id" => fields.message_id = Some(MessageId::String(text()?)),
+        "correlation_id" => fields.correlation_id = Some(MessageId::String(text()?)),
+        "subject" => fields.subject = Some(text()?),
+        "reply_to" => fields.reply_to = Some(text()?),
+        "group_id" => fields.group_id = Some(text()?),
+        "content_type" => {
+            let symbol =
+                Symbol::new(text()?.as_str()).map_err(|_| "a content type has ASCII characters only")?;
+            fields.content_type = Some(symbol);
         }
-        message.application_properties = Some(new).filter(|all| !all.is_empty());
+        "properties" => set_properties(message, value, shown)?,
+        _ => {
+            return Err("unknown field, or one that can't be changed. You can write body, properties, message_id, correlation_id, \
+                        subject, reply_to, group_id, content_type, durable, priority and ttl_ms".into());
+        }
     }
-    if let Some(text) = written.body {
-        message.body = match &message.body {
-            Body::Data(parts) if show::as_text(&parts.concat()).is_some() => Body::Data(vec![text.into()]),
-            Body::Empty | Body::Value(Value::Null | Value::String(_)) => Body::Value(Value::String(text)),
-            _ => return Err("only a body that is text can be edited".into()),
+    Ok(())
+}
+
+/// A string, number or truth value, with or without quotes.
+fn scalar<T: std::str::FromStr>(value: &Json, expected: &str) -> Result<T, String> {
+    let parsed = match value {
+        Json::String(text) => text.parse().ok(),
+        Json::Number(_) | Json::Bool(_) => value.to_string().trim_end_matches(".0").parse().ok(),
+        _ => None,
+    };
+    parsed.ok_or_else(|| {
+        format!("expected {expected}, found {}", postroad_model::name::shorten(&value.to_string()))
+    })
+}
+
+/// A property that is as `shown` keeps its value, and each keeps its type.
+fn set_properties(message: &mut Message, value: Json, shown: &Json) -> Result<(), String> {
+    let Json::Object(members) = value else { return Err("expected an object".into()) };
+    let (old, mut new) = (message.application_properties.take().unwrap_or_default(), Map::new());
+    for (name, value) in members {
+        let value = match old.iter().find(|(key, _)| key.as_str() == Some(&name)) {
+            Some((_, old)) if is_same(&shown[&name], &value) => old.clone(),
+            Some((_, old)) => like(old, &value)
+                .ok_or_else(|| format!("property '{name}' keeps its type, and {value} does not fit it"))?,
+            None => property(&name, value)?,
         };
+        new.insert(name.as_str(), value);
     }
-    Ok(message)
+    message.application_properties = Some(new).filter(|all| !all.is_empty());
+    Ok(())
 }
 
 /// Programs such as `jq` write every number as a double would be written.

@@ -165,7 +165,7 @@ fn value_json(value: &Value) -> Json {
     }
 }
 
-fn body_json(body: &Body) -> Json {
+pub(super) fn body_json(body: &Body) -> Json {
     match body {
         Body::Empty => Json::Null,
         Body::Data(parts) => bytes_text(&parts.concat()).into(),

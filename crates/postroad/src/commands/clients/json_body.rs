@@ -1,0 +1,188 @@
+//! The body of a message as the member `body` of an export. It stays encoded, and is written and compared in chunks: its JSON text can
+//! be six times as large.
+
+use std::borrow::Cow;
+use std::io::{self, BufRead, Write};
+
+use bytes::Bytes;
+use data_encoding::HEXLOWER;
+use postroad_client::codec::message::{Body, BodyKind, Message, Sections, ValueRef};
+use postroad_client::codec::{Decode, DecodeError, Encode, Reader, Value};
+use postroad_text::JsonObjects;
+use serde_json::Value as Json;
+
+use super::show;
+
+const CHUNK: usize = 32 * 1024;
+
+/// A message whose body is not decoded.
+#[derive(Default)]
+pub(super) struct Split {
+    /// The sections before the body.
+    pub(super) head: Message,
+    /// Its properties and application properties as their sender encoded them.
+    properties: Bytes,
+    body: Bytes,
+    kind: Option<BodyKind>,
+    footer: Bytes,
+}
+
+/// A body that is shown as one JSON string.
+struct Flat<'a> {
+    bytes: Cow<'a, [u8]>,
+    is_hex: bool,
+}
+
+impl Flat<'_> {
+    fn len(&self) -> usize {
+        self.bytes.len() << usize::from(self.is_hex)
+    }
+
+    /// A part of the string.
+    fn part(&self, start: usize, end: usize) -> Option<Cow<'_, [u8]>> {
+        if !self.is_hex {
+            return self.bytes.get(start..end).map(Cow::Borrowed);
+        }
+        let digits = HEXLOWER.encode(self.bytes.get(start / 2..end.div_ceil(2))?);
+        Some(digits.as_bytes()[start % 2..][..end - start].to_vec().into())
+    }
+}
+
+impl Split {
+    pub(super) fn of(bytes: &Bytes) -> Result<Self, DecodeError> {
+        let sections = Sections::scan(bytes)?;
+        let end = sections.footer.map_or(bytes.len(), |footer| footer.range().start);
+        let start = sections.body.map_or(end, |body| body.range().start);
+        let head = if start == 0 { Message::default() } else { Message::decode_all(&bytes[..start])? };
+        let first =
+            sections.properties.or(sections.application_properties).map_or(start, |it| it.range().start);
+        Ok(Self {
+            head,
+            properties: bytes.slice(first..start),
+            body: bytes.slice(start..end),
+            kind: sections.body_kind,
+            footer: bytes.slice(end..),
+        })
+    }
+
+    /// The encoded message. Unchanged properties keep their bytes, because a signature may cover them.
+    pub(super) fn parts(&self) -> [Bytes; 4] {
+        let mut front = self.head.clone();
+        let present = Message {
+            properties: front.properties.take(),
+            application_properties: front.application_properties.take(),
+            ..Message::default()
+        }
+        .to_bytes();
+        let is_unchanged = Message::decode_all(&self.properties).is_ok_and(|sent| sent.to_bytes() == present);
+        let properties = if is_unchanged { self.properties.clone() } else { present };
+        [front.to_bytes(), properties, self.body.clone(), self.footer.clone()]
+    }
+
+    fn flat(&self) -> Option<Flat<'_>> {
+        let mut reader = Reader::new(&self.body);
+        let mut parts = Vec::new();
+        while parts.is_empty() || !reader.is_at_end() {
+            reader.descriptor().ok()?;
+            match ValueRef::read(&mut reader).ok()? {
+                ValueRef::Text(text) => return Some(Flat { bytes: text.as_bytes().into(), is_hex: false }),
+                ValueRef::Binary(bytes) => parts.push(bytes),
+                _ => return None,
+            }
+        }
+        let bytes: Cow<'_, [u8]> = if let [only] = parts[..] { only.into() } else { parts.concat().into() };
+        Some(Flat { is_hex: show::as_text(&bytes).is_none(), bytes })
+    }
+
+    /// The member `body` as a whole. It is null for a body that does not decode, which brokers store all the same.
+    fn body_json(&self) -> Json {
+        Message::decode_all(&self.body).map_or(Json::Null, |message| show::body_json(&message.body))
+    }
+
+    /// Whether the member `body` has this value. Both are read from text, so that fractions compare equal.
+    pub(super) fn has_body(&self, value: &Json) -> bool {
+        match self.flat() {
+            Some(flat) => flat.part(0, flat.len()).as_deref() == value.as_str().map(str::as_bytes),
+            None => {
+                serde_json::from_str::<Json>(&self.body_json().to_string()).is_ok_and(|own| own == *value)
+            }
+        }
+    }
+
+    pub(super) fn write_body(&self, out: &mut impl Write) -> io::Result<()> {
+        let Some(flat) = self.flat() else { return write_json(out, &self.body_json().to_string()) };
+        out.write_all(b"\"")?;
+        if flat.is_hex {
+            flat.bytes
+                .chunks(CHUNK)
+                .try_for_each(|chunk| out.write_all(HEXLOWER.encode(chunk).as_bytes()))?;
+        } else {
+            let mut rest = str::from_utf8(&flat.bytes).map_err(io::Error::other)?;
+            while !rest.is_empty() {
+                let (chunk, behind) = rest.split_at(rest.floor_char_boundary(CHUNK));
+                let quoted = serde_json::to_string(chunk)?;
+                write_json(out, &quoted[1..quoted.len() - 1])?;
+                rest = behind;
+            }
+        }
+        out.write_all(b"\"")
+    }
+
+    /// Reads a member `body` that is a string; `None` if it is known to show this body unchanged.
+    pub(super) fn read_body(&self, input: &mut JsonObjects<impl BufRead>) -> io::Result<Option<String>> {
+        let Some(flat) = self.flat() else { return input.string().map(Some) };
+        let mut same = 0;
+        let mut rest = String::new();
+        input.string_in_chunks(|chunk| {
+            if rest.is_empty() && flat.part(same, same + chunk.len()).as_deref() == Some(chunk.as_bytes()) {
+                same += chunk.len();
+            } else {
+                rest.push_str(chunk);
+            }
+            Ok(())
+        })?;
+        if rest.is_empty() && same == flat.len() {
+            return Ok(None);
+        }
+        rest.insert_str(0, &String::from_utf8_lossy(&flat.part(0, same).unwrap_or_default()));
+        Ok(Some(rest))
+    }
+
+    pub(super) fn set_null(&mut self) {
+        self.body = Body::Value(Value::Null).to_bytes();
+    }
+
+    /// Sets the body to a data section or a string value. It is encoded in the text's own buffer, because the codec would copy it.
+    pub(super) fn set_text(&mut self, text: String, is_data: bool) -> Result<(), String> {
+        const DATA_32: [u8; 4] = [0x00, 0x53, 0x75, 0xb0];
+        const STRING_32: [u8; 4] = [0x00, 0x53, 0x77, 0xb1];
+        let length = u32::try_from(text.len()).map_err(|_| "member 'body': it has more than 4 GiB")?;
+        let mut bytes = text.into_bytes();
+        bytes.splice(..0, [if is_data { DATA_32 } else { STRING_32 }, length.to_be_bytes()].concat());
+        self.body = bytes.into();
+        Ok(())
+    }
+
+    /// Replaces a body that is text.
+    pub(super) fn edit_body(&mut self, text: String) -> Result<(), String> {
+        let mut reader = Reader::new(&self.body);
+        let first = reader.descriptor().and_then(|_| ValueRef::read(&mut reader));
+        match (self.kind, first) {
+            (Some(BodyKind::Data), _) if self.flat().is_some_and(|flat| !flat.is_hex) => {
+                self.set_text(text, true)
+            }
+            (None, _) | (_, Ok(ValueRef::Null | ValueRef::Text(_))) => self.set_text(text, false),
+            _ => Err("member 'body': only a body that is text can be edited".into()),
+        }
+    }
+}
+
+/// Writes JSON text. JSON escapes only the first 32 control characters, and terminals obey the others, too.
+pub(super) fn write_json(out: &mut impl Write, json: &str) -> io::Result<()> {
+    let mut start = 0;
+    for (at, control) in json.char_indices().filter(|(_, c)| c.is_control()) {
+        write!(out, "{}\\u{:04x}", &json[start..at], u32::from(control))?;
+        start = at + control.len_utf8();
+    }
+    out.write_all(&json.as_bytes()[start..])
+}
