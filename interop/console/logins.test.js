@@ -146,7 +146,6 @@ test('a bad token is refused with its reason', options, async (t) => {
     [made({ sub: 'a\0root' }), /control characters/],
     [made({ _claim_names: { groups: 'elsewhere' } }), /another place for its groups/],
     [made({ at_hash: 'x' }), /no access token/],
-    [made({ iat: now - 9, groups: ['operators'] }), /a newer token of this user has other groups/],
     [made({}, 'none', () => ''), /signed with a public key/],
     [
       made({}, 'HS256', (text) => createHmac('sha256', key.n).update(text).digest('base64url')),

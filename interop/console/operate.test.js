@@ -7,6 +7,7 @@ import { readFileSync } from 'node:fs';
 import { createServer, request } from 'node:http';
 import { createRequire } from 'node:module';
 import { after, before, test } from 'node:test';
+import rhea from 'rhea';
 import { proves } from '../node/broker.js';
 import { findChromium, openPage } from './browser.js';
 import { eventually, startAlone } from './network.js';
@@ -146,6 +147,30 @@ test('a user who may only look is offered no change', options, async (t) => {
   await see('The last 24 hours');
   assert.deepEqual(await page.locator('main button').allInnerTexts(), []);
   proves('CON-11');
+});
+
+test('a team member sees only its own queues, and retries a dead letter', options, async (t) => {
+  const member = '[[user]]\nname = "pat"\npassword = "team"\ngroups = []\n';
+  const entry = '[[authority]]\nwho = "user:pat"\nqueue = "pay.>"\nallow = ["send", "browse", "manage", "view"]\n';
+  const queues = ['hr.salaries', 'pay.dead', 'pay.in'].map((name) => `[[queue]]\nname = "${name}"\n`).join('');
+  const site = await startAlone(t, `${SECURED}${member}${entry}${queues}dead_letter_queue = "pay.dead"\n`);
+  await logIn(site, 'pat', 'team');
+  await go('Queues, channels');
+  await see('pay.dead');
+  await page.getByRole('link', { name: 'Users, rights' }).waitFor({ state: 'detached' });
+  assert.doesNotMatch(await page.locator('body').innerText(), /hr\.salaries|DLQ|lacks the right/);
+  await page.getByRole('link', { name: 'pay.in' }).click();
+  await send('invoice');
+  const login = { host: '127.0.0.1', port: site.port, username: 'ops', password: 'secret', reconnect: false };
+  const client = rhea.create_container().connect(login);
+  t.after(() => client.close());
+  const receiver = client.on('disconnected', () => {}).open_receiver({ source: 'pay.in', autoaccept: false });
+  const [{ delivery }] = await once(receiver, 'message');
+  delivery.reject();
+  await go('Dead letters');
+  const [[{ message }]] = await Promise.all([once(receiver, 'message'), press('Retry 1')]);
+  assert.equal(message.body, 'invoice');
+  proves('AU-23');
 });
 
 test(

@@ -203,3 +203,28 @@ def test_every_member_of_a_cluster_takes_these_logins(directory, make_broker, mo
     assert device(follower).receive().payload == b"kept"
     assert ask(follower, "ann", "queues", "orders").status == 200
     proves("LGN-6")
+
+
+NESTED = {"Team": ["ann"], "Contractors": ["group:Team", "group:Outer"], "Outer": ["group:Contractors"], "Admin": ["ann"]}
+
+
+@pytest.mark.parametrize("resolve", [False, True])
+def test_a_deny_holds_for_every_membership_and_an_allow_only_where_configured(directory, make_broker, resolve):
+    directory.fill(NESTED)
+    broker = make_broker(settings(directory, **({"resolve_groups": True} if resolve else {})))
+    broker.api.login = ("root", "local")
+    broker.api.must("PUT", "authorities", "all", body={"who": "anyone", "allow": ["view"]})
+    direct = ["Team", "CN=team, OU=Groups, DC=example"]
+    for group in [*direct, "team", "contractors", "Outer", f"cn=Outer,{GROUPS}"]:
+        entry = {"who": f"group:{group}", "queue": "orders", "deny": ["view"], "allow": ["browse"]}
+        broker.api.must("PUT", "authorities", "e", body=entry)
+        assert ask(broker, "ann", "queues", "orders").status == 403, group
+        assert ask(broker, "ann", "queues", "orders", "browse").status == (200 if resolve or group in direct else 403), group
+    proves("LGN-7")
+
+
+def test_a_dn_names_one_group_among_several_pages(directory, make_broker):
+    impostor = f"cn=ops,{GROUPS}".replace(",", "\\,").replace("=", "\\=")
+    directory.fill({**{f"g{number}": ["olga"] for number in range(600)}, "ops": ["olga"], impostor: ["mallory"]})
+    broker = make_broker(settings(directory, admin_groups=[f"cn=ops,{GROUPS}"], timeout="25s"))
+    assert [ask(broker, user, "users").status for user in ("olga", "mallory")] == [200, 403]

@@ -6,8 +6,14 @@
 //!
 //! This crate knows no passwords, and nothing of queues and topics but their names.
 
+pub mod groups;
+mod policy;
 #[cfg(test)]
 mod tests;
+mod visibility;
+
+pub use policy::{Catalog, Content, Policy, Resource, way_of_topic};
+pub use visibility::Visibility;
 
 use postroad_model::definition::{AuthoritySettings, Right};
 use std::collections::{BTreeMap, BTreeSet};
@@ -40,9 +46,19 @@ impl Person<'_> {
                 name == self.user || name.to_lowercase() == self.user
             }
             Some(("user", name)) => name == self.user,
-            Some(("group", name)) => self.groups.iter().any(|group| group == name),
+            Some(("group", name)) => groups::is_member(self.groups, name),
             _ => who == "anyone",
         }
+    }
+
+    /// Whether a `deny` for `who` applies. For a directory user, it ignores case and includes indirect memberships.
+    #[must_use]
+    pub fn is_denied_as(&self, who: &str) -> bool {
+        self.is(who)
+            || (self.user.starts_with("ldap:")
+                && who
+                    .strip_prefix("group:")
+                    .is_some_and(|name| groups::is_member_for_deny(self.groups, name)))
     }
 }
 
@@ -83,9 +99,15 @@ impl std::fmt::Display for On {
     }
 }
 
-/// All entries, by the place where they stand; and the names of those that deny something.
-#[derive(Clone, Debug, Default)]
-pub struct Entries(BTreeMap<On, BTreeMap<String, AuthoritySettings>>, BTreeSet<String>);
+/// All entries.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Entries {
+    by_place: BTreeMap<On, BTreeMap<String, AuthoritySettings>>,
+    /// The place of each entry, by its name.
+    places: BTreeMap<String, On>,
+    /// The names of the entries that deny something.
+    denials: BTreeSet<String>,
+}
 
 /// The answer to whether a person has a right, with the entry that decided.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -100,24 +122,27 @@ impl Entries {
     /// Adds an entry, or replaces the one of that name.
     pub fn insert(&mut self, name: &str, settings: AuthoritySettings) {
         self.remove(name);
-        self.1.extend((!settings.deny.is_empty()).then(|| name.to_owned()));
-        self.0.entry(On::of(&settings)).or_default().insert(name.to_owned(), settings);
+        self.denials.extend((!settings.deny.is_empty()).then(|| name.to_owned()));
+        self.places.insert(name.to_owned(), On::of(&settings));
+        self.by_place.entry(On::of(&settings)).or_default().insert(name.to_owned(), settings);
     }
 
     /// Removes an entry.
     pub fn remove(&mut self, name: &str) {
-        self.1.remove(name);
-        self.0.retain(|_, entries| {
-            entries.remove(name);
-            !entries.is_empty()
-        });
+        self.denials.remove(name);
+        let Some(on) = self.places.remove(name) else { return };
+        let Some(entries) = self.by_place.get_mut(&on) else { return };
+        entries.remove(name);
+        if entries.is_empty() {
+            self.by_place.remove(&on);
+        }
     }
 
     /// The places among topics where an entry says something about a right.
     pub fn topics_with(&self, right: Right) -> impl Iterator<Item = &On> {
         let says =
             move |entry: &AuthoritySettings| entry.allow.contains(&right) || entry.deny.contains(&right);
-        self.0.iter().filter_map(move |(on, entries)| match on {
+        self.by_place.iter().filter_map(move |(on, entries)| match on {
             On::Topic(_) | On::Own(_) => entries.values().any(says).then_some(on),
             On::Queue(_) | On::Broker => None,
         })
@@ -126,7 +151,7 @@ impl Entries {
     /// Whether an entry for the broker allows a right to anybody.
     #[must_use]
     pub fn allows_some(&self, right: Right) -> bool {
-        let on_broker = self.0.get(&On::Broker).into_iter().flat_map(BTreeMap::values);
+        let on_broker = self.by_place.get(&On::Broker).into_iter().flat_map(BTreeMap::values);
         on_broker.into_iter().any(|entry| entry.allow.contains(&right))
     }
 
@@ -136,22 +161,24 @@ impl Entries {
         person: Person<'a>,
     ) -> impl Iterator<Item = (&'a On, &'a str, &'a AuthoritySettings)> {
         let all = self
-            .0
+            .by_place
             .iter()
             .flat_map(|(on, entries)| entries.iter().map(move |(name, entry)| (on, &**name, entry)));
-        all.filter(move |(.., entry)| person.is(&entry.who))
+        all.filter(move |(.., entry)| {
+            if entry.deny.is_empty() { person.is(&entry.who) } else { person.is_denied_as(&entry.who) }
+        })
     }
 
     /// Whether an entry stands at this place.
     #[must_use]
     pub fn has(&self, on: &On) -> bool {
-        self.0.contains_key(on)
+        self.by_place.contains_key(on)
     }
 
     /// Whether any entry denies anything.
     #[must_use]
     pub fn has_denials(&self) -> bool {
-        !self.1.is_empty()
+        !self.denials.is_empty()
     }
 
     /// Whether a person has a right, with `way` from the name upwards.
@@ -160,13 +187,13 @@ impl Entries {
             return Verdict { allowed: true, entry: None };
         }
         for on in way {
-            let here = self.0.get(&on).into_iter().flatten().filter(|(_, entry)| person.is(&entry.who));
+            let here = self.by_place.get(&on).into_iter().flatten();
             let mut allows = None;
             for (name, entry) in here {
-                if entry.deny.contains(&right) {
+                if entry.deny.contains(&right) && person.is_denied_as(&entry.who) {
                     return Verdict { allowed: false, entry: Some((name.clone(), on)) };
                 }
-                if entry.allow.contains(&right) {
+                if entry.allow.contains(&right) && person.is(&entry.who) {
                     allows.get_or_insert(name);
                 }
             }

@@ -235,12 +235,17 @@ table! {
     String = Response::Answered { text } => text, {
         ask_broker(broker: String, text: String) => Console(ConsoleRequest::AskBroker { broker, text });
     }
+    String = Response::Principal(principal) => principal, {
+        admit_company_user(user: String, groups: Vec<String>, issued: u64) => AdmitCompanyUser { user, groups, issued };
+    }
+    Option<Arc<postroad_access::Visibility>> = Response::Visibility(visibility) => visibility, {
+        visibility(principal: String) => Visibility { principal };
+    }
     () = Response::Done => (), {
         applying(begins: bool) => Applying(begins);
         check_join(name: Option<String>, settings: JoinSettings) => Console(ConsoleRequest::CheckJoin { name, settings });
         publish_figures(figures: Vec<(String, String)>) => Topic(TopicRequest::Figures(figures));
         disk_low(is_low: bool) => DiskLow(is_low);
-        admit_company_user(user: String, groups: Vec<String>, issued: u64) => AdmitCompanyUser { user, groups, issued };
         set_company_sources(sources: BTreeMap<String, Vec<String>>) => SetCompanySources(sources);
         send(address: String, message: Bytes, user: Option<String>) =>
             Console(ConsoleRequest::Send { address, message, user });

@@ -91,6 +91,8 @@ pub enum RightOn {
     Topic(String),
     /// The broker.
     Broker,
+    /// At least one resource, whichever it is.
+    Any,
 }
 
 /// Where dead letters go.
@@ -125,6 +127,18 @@ pub enum ObjectChange {
 /// One request of an operator.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Request {
+    /// Carries out a request if a principal has the permissions for it. All other requests are the broker's own.
+    As {
+        /// The principal.
+        principal: String,
+        /// The request.
+        request: Box<Request>,
+    },
+    /// Asks which names a principal may see.
+    Visibility {
+        /// The principal.
+        principal: String,
+    },
     /// Creates a channel, or alters it if it is there.
     PutChannel {
         /// Its name.

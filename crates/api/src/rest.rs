@@ -120,6 +120,8 @@ pub struct Session {
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Rights {
+    #[serde(default)]
+    pub view: bool,
     pub browse: bool,
     pub manage: bool,
 }

@@ -19,6 +19,11 @@ use std::collections::BTreeMap;
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(untagged)]
 pub enum Response {
+    /// The principal of a login.
+    Principal(String),
+    /// The names that a principal may see; `None` for all.
+    #[serde(skip)]
+    Visibility(Option<std::sync::Arc<postroad_access::Visibility>>),
     /// A channel or queue.
     Store(Box<StoreView>),
     /// Several.

@@ -54,6 +54,9 @@ pub struct LdapSettings {
     pub group_attribute: String,
     /// The groups whose members are administrators.
     pub admin_groups: Vec<String>,
+    /// Whether nested and primary groups grant permissions, and group names ignore case. A `deny` always works that way.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub resolve_groups: bool,
     /// Milliseconds that a login may take.
     pub timeout: u64,
 }
@@ -71,6 +74,7 @@ impl Default for LdapSettings {
             group_base: None,
             group_filter: "(|(member={dn})(uniqueMember={dn})(memberUid={user}))".to_owned(),
             group_attribute: "cn".to_owned(),
+            resolve_groups: false,
             admin_groups: Vec::new(),
             timeout: 4_000,
         }

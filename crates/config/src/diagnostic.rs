@@ -2,6 +2,7 @@
 
 use crate::source::{Source, Span};
 use postroad_model::refusal::Code;
+use postroad_model::url::{MASK, mask_urls};
 use serde::Serialize;
 use std::cell::RefCell;
 use std::fmt;
@@ -63,9 +64,15 @@ struct Snippet {
 
 impl Snippet {
     fn new(source: &Source<'_>, span: Span, line: usize, column: usize) -> Self {
-        let text = source.line(line);
-        let width = source.slice(span).lines().next().unwrap_or_default().chars().count();
-        let at = column.saturating_sub(1);
+        let text = crate::secrets::masked_line(source, line);
+        let mut width = source.slice(span).lines().next().unwrap_or_default().chars().count();
+        let mut at = column.saturating_sub(1);
+        if text != source.line(line) {
+            // The carets end where the mask begins.
+            let unchanged = text.chars().zip(source.line(line).chars()).take_while(|(a, b)| a == b).count();
+            at = at.min(unchanged);
+            width = width.min(unchanged + MASK.len() - at);
+        }
         let first = at.saturating_sub(SNIPPET_WIDTH / 2);
         let shown = text.chars().skip(first).take(SNIPPET_WIDTH);
         let text: String = shown.map(|c| if c.is_control() && c != '\t' { '\u{fffd}' } else { c }).collect();
@@ -215,6 +222,7 @@ impl<'t> Sink<'t> {
 
 /// Names come from the file and may hold anything; none of it may reach a terminal as a command.
 fn printable(text: String) -> String {
+    let text = if text.contains("://") { mask_urls(&text).into_owned() } else { text };
     if text.contains(char::is_control) {
         text.chars().map(|c| if c.is_control() { '\u{fffd}' } else { c }).collect()
     } else {

@@ -24,6 +24,7 @@ mod names;
 mod proxy;
 mod read;
 mod save;
+mod secrets;
 mod source;
 mod table;
 mod telemetry;

@@ -14,6 +14,7 @@ pub(crate) fn word<T: DeserializeOwned>(text: &str) -> Result<T, &'static [&'sta
 /// Text in quotes with everything escaped that a terminal would not show as itself, shortened if long.
 pub(crate) fn quote(text: &str) -> String {
     const SHOWN: usize = 80;
+    let text = postroad_model::url::mask_urls(text);
     let mut shown: String = text.chars().take(SHOWN).flat_map(char::escape_debug).collect();
     if text.chars().count() > SHOWN {
         shown.push('…');

@@ -133,7 +133,7 @@ export async function askAll(brokers, path) {
 /**
  * The user's rights at a broker, or for one of its stores. A broker that can't say is left to refuse for itself.
  * @param {string} [at] @param {string} [kind] @param {string} [name]
- * @returns {{manage?: boolean, browse?: boolean}} Empty until the broker has answered.
+ * @returns {{view?: boolean, manage?: boolean, browse?: boolean}} Empty until the broker has answered.
  */
 export function useRights(at, kind, name) {
   const { data, error } = usePath(query('/rights', { [kind === 'queue' ? 'queue' : 'topic']: name }), at, 30_000);

@@ -1,6 +1,6 @@
 // Which page, which theme, which keys.
 import { html, render, useEffect, useRef, useState } from './preact.js';
-import { ask, enc, isForbidden, session, useLive } from './api.js';
+import { ask, enc, isForbidden, session, useLive, useRights } from './api.js';
 import { count, line, Mark, plural, to } from './parts.js';
 import { Network } from './network.js';
 import { Broker } from './broker.js';
@@ -17,6 +17,9 @@ import { Activity, Clients, Configuration, Found, Login } from './others.js';
 const sum = (network, ...keys) => network?.brokers.reduce((total, b) => total + keys.reduce((n, key) => n + b[key], 0), 0);
 const NAV = [['network', 'Network'], ['stores', 'Queues, channels', n => sum(n, 'queues', 'channels')], ['topics', 'Topics'], ['subscribers', 'Subscribers'], ['joins', 'Joins', n => sum(n, 'joins')], ['links', 'Links', n => n.links.length], ['bridges', 'Bridges'],
   ['clients', 'Clients', n => sum(n, 'clients')], ['dead', 'Dead letters', n => sum(n, 'dead_letters')], ['explain', 'Explain'], ['activity', 'Activity'], ['users', 'Users, rights'], ['config', 'Configuration']];
+
+/** Pages that need `view` for the whole broker. */
+const BROKER_PAGES = ['links', 'bridges', 'users', 'config'];
 
 /** The parts of the address behind `#/`. */
 function useRoute() {
@@ -54,6 +57,7 @@ const Sign = () => html`<svg width="18" height="20" viewBox="0 0 18 20" aria-hid
 
 function Console() {
   const route = useRoute(), [theme, turn] = useTheme(), find = useRef(null), { data: network, error } = useLive(() => ask('/network'), 'network');
+  const { view } = useRights(), pages = NAV.filter(([id]) => view !== false || !BROKER_PAGES.includes(id));
   const [page, ...rest] = route, brokers = network ? network.brokers.filter(b => b.answers).map(b => b.name) : [session.broker];
   const current = { store: 'stores', find: 'stores' }[page] ?? page, title = NAV.find(([id]) => id === current)?.[1];
   const crumbs = page === 'store' ? [[rest[0], to.broker(rest[0])], [rest[2], location.hash]] : page === 'broker' ? [[rest[0], location.hash]] : [[title ?? 'Network', `#/${current}`]];
@@ -75,7 +79,7 @@ function Console() {
       <button class="quiet" type="button" onClick=${turn}>${theme === 'dark' ? 'Light' : 'Dark'}</button>
       ${session.user && html`<button class="quiet user" type="button" title="Log out" onClick=${leave}>${session.user}</button>`}</header>
     <nav class="side" aria-label="Pages and brokers">
-      ${NAV.map(([id, name, number]) => html`<a href="#/${id}" aria-current=${id === current ? 'page' : null}><span>${name}</span>${number && network && html`<span class="n ${id === 'dead' && number(network) ? 'warn' : 'faint'}">${count(number(network))}</span>`}</a>`)}
+      ${pages.map(([id, name, number]) => html`<a href="#/${id}" aria-current=${id === current ? 'page' : null}><span>${name}</span>${number && network && html`<span class="n ${id === 'dead' && number(network) ? 'warn' : 'faint'}">${count(number(network))}</span>`}</a>`)}
       <h2>Brokers</h2>${busy.map(b => html`<a key=${b.name} href=${to.broker(b.name)} aria-current=${page === 'broker' && b.name === rest[0] ? 'page' : null}><${Mark} state=${b.activemq ? 'info' : b.answers ? b.state : 'bad'}/><span class="who">${line(b.name)}</span><span class="n faint">${b.answers ? `${count(b.in_rate)}/s` : '–'}</span></a>`)}
       ${busy.length < (network?.brokers.length ?? 0) && html`<p class="faint">${plural(network.brokers.length - busy.length, 'more broker')} in order</p>`}</nav>
     <main id="main" tabindex="-1"><${Page} route=${route} network=${network} error=${error} brokers=${brokers}/></main>`;

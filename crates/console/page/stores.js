@@ -130,7 +130,9 @@ export function AllStores({ brokers }) {
   const [typed, setTyped] = useState('');
   const [noun, setNoun] = useState('');
   const [at, setAt] = useState(session.broker);
-  const { manage } = useRights();
+  const { view, manage: managesBroker } = useRights();
+  // A team's permissions depend on the name, so the broker decides.
+  const manage = managesBroker || view === false;
   /** @param {{name: string}} made */
   const open = (made) => location.assign(to.store(at, noun, made.name));
   const where = html`<div><${Field} label="Broker"><select onChange=${typing(setAt)}>

@@ -95,7 +95,7 @@ pub enum BridgeRequest {
 pub struct Client {
     /// The client id (AMQP container-id).
     pub id: String,
-    /// The authenticated user, `anonymous` if none.
+    /// The authenticated principal, `anonymous` if none. [`postroad_model::login::user_name`] gives its user.
     pub user: String,
     /// The peer's network address, for people.
     pub address: String,

@@ -45,6 +45,13 @@ pub fn virtual_topic(queue: &str) -> Option<&str> {
     topic.starts_with("VirtualTopic.").then_some(topic)
 }
 
+/// Whether the stored name of a queue determines that it gets this topic, so that its consumer had no choice.
+#[must_use]
+pub fn is_queue_of_topic(queue: &str, topic: &str) -> bool {
+    virtual_topic(queue).is_some_and(|named| named == escaped(topic, is_in_queue_names))
+        && !has_wildcards(topic)
+}
+
 /// The names between the commas of a composite destination, each once.
 ///
 /// # Errors

@@ -6,6 +6,17 @@ use std::sync::Arc;
 /// The user of a client that gave no name.
 pub const ANONYMOUS: &str = "anonymous";
 
+/// Separates the user's name in a *principal* from the digest of a token's groups. No user name contains it.
+///
+/// Permissions belong to a principal. Ownership, limits and displayed names belong to its user. Without a token, the two are equal.
+pub const PRINCIPAL_SEPARATOR: char = '\u{1f}';
+
+/// The user of a principal.
+#[must_use]
+pub fn user_name(principal: &str) -> &str {
+    principal.split_once(PRINCIPAL_SEPARATOR).map_or(principal, |(user, _)| user)
+}
+
 /// Credentials of a client.
 #[derive(Debug)]
 pub struct LoginRequest {

@@ -2,6 +2,8 @@
 //!
 //! The libraries for URLs refuse what people write and Postroad takes: no scheme, and passwords that are not percent-encoded.
 
+use std::borrow::Cow;
+
 /// `[SCHEME://][LOGIN@]ADDRESS[PATH]`, as it is written.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct UrlParts<'a> {
@@ -53,9 +55,69 @@ pub fn is_host_name(host: &str) -> bool {
     (1..=253).contains(&host.len()) && host.bytes().all(name_like)
 }
 
+/// Replaces a secret in displayed text.
+pub const MASK: &str = "***";
+
+/// Masks the credentials and the query of every server URL in a text. Destination addresses such as `queue://A@B` are left alone.
+#[must_use]
+pub fn mask_urls(text: &str) -> Cow<'_, str> {
+    if !text.contains("://") {
+        return Cow::Borrowed(text);
+    }
+    let mut masked = String::with_capacity(text.len());
+    let mut rest = text;
+    while let Some((before, after)) = rest.split_once("://") {
+        masked.extend([before, "://"]);
+        rest = after;
+        if ["queue", "topic", "channel", "topic-object"].iter().any(|scheme| before.ends_with(scheme)) {
+            continue;
+        }
+        // A quoted URL may have blanks in its password.
+        let quote = before
+            .trim_end_matches(char::is_alphanumeric)
+            .chars()
+            .next_back()
+            .filter(|c| matches!(c, '"' | '\''));
+        let end =
+            quote.and_then(|quote| closing_quote(after, quote)).or_else(|| after.find(char::is_whitespace));
+        let url;
+        (url, rest) = after.split_at(end.unwrap_or(after.len()));
+        let (server, query) = url.split_once('?').unwrap_or((url, ""));
+        match server.rsplit_once('@') {
+            // The question mark may be part of a password.
+            _ if query.contains('@') => masked.push_str(MASK),
+            Some((_, host)) => masked.extend([MASK, "@", host]),
+            None => masked.push_str(server),
+        }
+        if url.contains('?') {
+            masked.extend(["?", if query.is_empty() { "" } else { MASK }]);
+        }
+    }
+    Cow::Owned(masked + rest)
+}
+
+/// The position of the first quote that is followed by a delimiter.
+fn closing_quote(text: &str, quote: char) -> Option<usize> {
+    let closes =
+        |at: &usize| text[at + 1..].chars().next().is_none_or(|c| c.is_whitespace() || ",:;.)]}".contains(c));
+    text.match_indices(quote).map(|(at, _)| at).find(closes)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn credentials_and_queries_are_masked() {
+        for (text, masked) in [
+            ("to amqp://jo:p/w@b:1 failed", "to amqp://***@b:1 failed"),
+            (r#"["wss://b/x?sig=1","ws://jo:a b@c"]"#, r#"["wss://b/x?***","ws://***@c"]"#),
+            ("'http://jo:it's?@b' is wrong", "'http://***?***' is wrong"),
+            ("queue://A@B?ttl=1, or ws://", "queue://A@B?ttl=1, or ws://"),
+        ] {
+            assert_eq!(mask_urls(text), masked);
+        }
+    }
 
     #[test]
     fn a_url_is_taken_apart() {

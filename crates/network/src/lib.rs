@@ -127,6 +127,18 @@ impl Network {
         self.table(key.reach()).set(key, value, now);
     }
 
+    /// Gives some of this broker's entries a new version, so that they are sent to every broker again.
+    pub fn republish(&mut self, is_meant: impl Fn(&Key) -> bool, now: u64) {
+        let own = self.wide.entries.broker(self.own).into_iter().flat_map(|own| own.since(0));
+        let meant = own.filter(|(_, key, _)| is_meant(key));
+        let entries: Vec<_> =
+            meant.filter_map(|(_, key, value)| Some((key.clone(), value?.clone()))).collect();
+        for (key, value) in entries {
+            self.wide.set(key.clone(), None, now);
+            self.wide.set(key, Some(value), now);
+        }
+    }
+
     /// Whether the table has half of its greatest size: clients should add nothing to it.
     #[must_use]
     pub const fn is_crowded(&self) -> bool {

@@ -33,6 +33,12 @@ impl StoredEvent {
         self.extra.as_ref()?.sender()
     }
 
+    /// The principal whose permissions the sender had.
+    #[must_use]
+    pub fn principal(&self) -> Option<&str> {
+        self.extra.as_ref()?.principal()
+    }
+
     /// The reports that its sender still wants.
     #[must_use]
     pub fn report_options(&self) -> ReportOptions {
@@ -137,6 +143,12 @@ impl Extra {
     /// The user who sent it, or the user of the link that brought it. Only brokers with logins keep one.
     #[must_use]
     pub fn sender(&self) -> Option<&str> {
+        self.principal().map(postroad_model::login::user_name)
+    }
+
+    /// The principal whose permissions the sender had.
+    #[must_use]
+    pub fn principal(&self) -> Option<&str> {
         let both = self.publisher.as_deref()?.strip_prefix('\0')?;
         both.split('\0').next().filter(|user| !user.is_empty())
     }

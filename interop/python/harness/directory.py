@@ -22,6 +22,7 @@ moduleload back_mdb
 allow bind_anon_dn
 TLSCertificateFile server.pem
 TLSCertificateKeyFile server.key
+sizelimit size.soft=500 size.hard=500 size.prtotal=unlimited
 database mdb
 dbnosync
 suffix dc=example
@@ -43,6 +44,8 @@ def password_of(user):
 
 
 def _dn(user):
+    if user.startswith("group:"):
+        return f"cn={user.removeprefix('group:')},{GROUPS}"
     return "uid=" + "".join(f"\\{byte:02x}" for byte in user.encode()) + f",{PEOPLE}"
 
 
@@ -51,7 +54,7 @@ def _entry(dn, *attributes):
 
 
 class Directory:
-    """`groups` names the members of each group. All of them are users, with `password_of` their name."""
+    """`groups` names the members of each group. They are users, with `password_of` their name, or `group:NAME`."""
 
     def __init__(self, folder, groups):
         self.folder = pathlib.Path(folder)
@@ -73,7 +76,7 @@ class Directory:
             *(_entry(dn, ("objectClass", "organizationalUnit")) for dn in (PEOPLE, GROUPS)),
             _entry(SEARCHER, ("objectClass", "organizationalRole"), has_password, ("userPassword", SEARCHER_PASSWORD)),
         ]
-        for user in sorted({user for members in groups.values() for user in members}):
+        for user in sorted({user for members in groups.values() for user in members if not user.startswith("group:")}):
             entries.append(_entry(_dn(user), ("objectClass", "account"), has_password, ("userPassword", password_of(user))))
         for group, members in groups.items():
             entries.append(_entry(f"cn={group},{GROUPS}", ("objectClass", "groupOfNames"), *(("member", _dn(user)) for user in members)))

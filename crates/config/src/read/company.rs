@@ -47,6 +47,7 @@ pub(super) fn ldap(mut table: Table<'_>) -> Provider<LdapSettings> {
     let by_name = || format!("({}={{user}})", settings.user_attribute);
     settings.user_filter = pattern(&mut table, "user_filter", &["{user}"]).unwrap_or_else(by_name);
     set(&mut settings.group_filter, pattern(&mut table, "group_filter", &["{dn}", "{user}"]));
+    set(&mut settings.resolve_groups, table.boolean("resolve_groups"));
     set(&mut settings.group_attribute, text(&mut table, "group_attribute"));
     settings.admin_groups = texts(&mut table, "admin_groups");
     set(&mut settings.timeout, at_least_one(&mut table, "timeout"));

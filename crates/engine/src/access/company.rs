@@ -7,11 +7,16 @@ use crate::manage::configure;
 use crate::state::State;
 use postroad_access::{ADMIN, Person};
 use postroad_model::definition::UserSettings;
-use postroad_model::id::WallMs;
+use postroad_model::id::{WallMs, digest};
+use postroad_model::login::{PRINCIPAL_SEPARATOR, user_name};
 use postroad_model::refusal::{Code, Refusal};
 use postroad_record::Record;
 use std::collections::{BTreeMap, BTreeSet};
 
+/// The prefix of users who log in with a token.
+const TOKEN_USER: &str = "oauth:";
+/// Cluster members below this level would take a token's principal for another user.
+const PRINCIPAL_LEVEL: u8 = 2;
 const DAY_MS: u64 = 24 * 3_600_000;
 /// A user who has nothing at this broker is forgotten so long after its last login. No login of the console lasts that long.
 const KEPT_MS: u64 = 7 * DAY_MS;
@@ -85,8 +90,9 @@ impl State {
 }
 
 impl Broker {
-    /// A company user has logged in with these groups. They hold for all its connections from now on. So an old token must
-    /// not bring back groups that a newer one has replaced.
+    /// A company user has logged in with these groups. Returns the principal of the login.
+    ///
+    /// A token's principal keeps the token's groups. A directory user has one password, and so one principal with its current groups.
     pub(crate) fn admit_company_user(
         &mut self,
         user: &str,
@@ -98,20 +104,42 @@ impl Broker {
         if state.is_local_user(user) {
             return Err(Refusal::new(Code::NameTaken, user, format!("a local user has the name '{user}'")));
         }
-        let (known, now) = (&state.access.company.known, state.now.wall);
-        let before = known.get(user);
-        let same = before.filter(|before| before.groups == groups);
-        if same.is_some_and(|same| now < same.at.saturating_add(DAY_MS)) {
-            return Ok(Response::Done);
-        }
-        let has_other_groups = before.is_some() && same.is_none();
-        if has_other_groups && before.is_some_and(|before| (1..=before.issued).contains(&issued)) {
+        let known = &state.access.company.known;
+        let is_outdated =
+            known.get(user).is_some_and(|it| it.groups != groups && (1..=it.issued).contains(&issued));
+        let mut principal = user.to_owned();
+        if user.starts_with(TOKEN_USER) && state.level >= PRINCIPAL_LEVEL {
+            let digest = digest(&groups.iter().map(String::as_bytes).collect::<Vec<_>>());
+            principal = format!("{user}{PRINCIPAL_SEPARATOR}{digest:x}");
+            // After a collision, or a change of `admin_groups`, the digest may stand for other groups.
+            while known.get(&principal).is_some_and(|it| it.groups != groups) {
+                principal.push('+');
+            }
+            self.keep_groups(&principal, groups.clone(), issued)?;
+        } else if is_outdated {
             return Err(Refusal::new(
                 Code::NotAuthorized,
                 user,
                 "a newer token of this user has other groups",
             ));
         }
+        // The plain name serves `explain access`, and subscriptions that were created before version 0.4.
+        if !is_outdated {
+            self.keep_groups(user, groups, issued)?;
+        }
+        Ok(Response::Principal(principal))
+    }
+
+    /// Stores the groups of a principal.
+    fn keep_groups(&mut self, user: &str, groups: Vec<String>, issued: WallMs) -> Result<(), Refusal> {
+        let state = &self.storage.state;
+        let (known, now) = (&state.access.company.known, state.now.wall);
+        let before = known.get(user);
+        let same = before.filter(|before| before.groups == groups);
+        if same.is_some_and(|same| now < same.at.saturating_add(DAY_MS)) {
+            return Ok(());
+        }
+        let has_other_groups = before.is_some() && same.is_none();
         if before.is_none() && known.len() >= MOST {
             let text = format!("{MOST} company users have logged in lately, which is the limit");
             return Err(Refusal::new(Code::LimitReached, "users", text));
@@ -123,11 +151,12 @@ impl Broker {
             return Err(Refusal::new(Code::NotSupported, user, text));
         }
         self.storage.record(record, true);
-        if has_other_groups {
+        let is_connected = || self.clients.conns_of(user).any(|conn| conn.client.user == user);
+        if has_other_groups && (!user.starts_with(TOKEN_USER) || is_connected()) {
             tracing::info!(user, "a company user has logged in with other groups");
             self.review_consumers();
         }
-        Ok(Response::Done)
+        Ok(())
     }
 
     /// The configuration has these directories and issuers now. Users of others are forgotten, and administrators whose groups make none
@@ -138,7 +167,9 @@ impl Broker {
                 return Some(record_of(user, None));
             };
             let is_admin = Person { user, groups: &known.groups }.is_admin();
-            (is_admin && !admin_groups.iter().any(|group| known.groups.contains(group))).then(|| {
+            (is_admin
+                && !admin_groups.iter().any(|group| postroad_access::groups::is_member(&known.groups, group)))
+            .then(|| {
                 let groups = known.groups.iter().filter(|group| *group != ADMIN).cloned().collect();
                 record_of(user, Some(Known { groups, ..*known }))
             })
@@ -174,6 +205,7 @@ impl Broker {
         let subscribers = state.objects.values().filter_map(|object| object.settings.topics.as_ref());
         for user in subscribers.map(|topics| topics.user.as_str()).chain(state.sessions.users()) {
             idle.remove(user);
+            idle.remove(user_name(user));
         }
         let gone = idle.into_iter().filter(|user| self.clients.conns_of(user).next().is_none());
         for user in gone.take(FORGOTTEN_AT_ONCE).map(str::to_owned).collect::<Vec<_>>() {

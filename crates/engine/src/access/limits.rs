@@ -6,6 +6,7 @@ use crate::state::{LinkKey, State};
 use crate::store::Store;
 use postroad_access::Person;
 use postroad_model::id::StoreKey;
+use postroad_model::login::user_name;
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::settings::Limit;
 use postroad_record::StoredEvent;
@@ -62,14 +63,14 @@ impl Senders {
     }
 
     fn of(&self, user: &str) -> (u64, u64) {
-        self.0.get(user).copied().unwrap_or_default()
+        self.0.get(user_name(user)).copied().unwrap_or_default()
     }
 }
 
 impl State {
     /// A limit of a user: its own, else the lowest of its groups, else that of anyone who is no administrator.
     fn limit_of(&self, user: &str, limit: Limit) -> Option<u64> {
-        let person = Person { user, groups: self.groups_of(user)? };
+        let person = Person { user: user_name(user), groups: self.groups_of(user)? };
         let written = self.settings.user_limits.iter().filter_map(|limits| {
             let value = *limits.values.get(&limit).filter(|_| person.is(&limits.who))?;
             let rank = ["user:", "group:"].iter().position(|kind| limits.who.starts_with(kind));
@@ -129,31 +130,32 @@ impl State {
     /// Counts a message against the rate and the stored bytes of its user, or refuses it.
     pub(crate) fn charge(&mut self, user: &str, size: u64) -> Result<(), Refusal> {
         let now = self.now.mono;
+        let name = user_name(user);
         let mut stored = None;
         if let Some(most) = self.limit_of(user, Limit::StoredBytes) {
             let is_good = |&(bytes, at): &(u64, u64)| {
                 now - at < if bytes + size > most { RECOUNT_MS.1 } else { RECOUNT_MS.0 }
             };
             let (bytes, at) =
-                self.access.usage.stored.get(user).copied().filter(is_good).unwrap_or_else(|| {
+                self.access.usage.stored.get(name).copied().filter(is_good).unwrap_or_else(|| {
                     (self.stores.awake().map(|store| store.senders.of(user).1).sum(), now)
                 });
             if bytes + size > most {
-                self.access.usage.stored.insert(user.to_owned(), (bytes, at));
+                self.access.usage.stored.insert(name.to_owned(), (bytes, at));
                 return Err(reached(user, Limit::StoredBytes, most));
             }
             stored = Some((bytes + size, at));
         }
         if let Some(rate) = self.limit_of(user, Limit::MessagesPerSecond) {
             // A leaky bucket that holds the messages of one second.
-            let (level, at) = self.access.usage.sent.get(user).copied().unwrap_or_default();
+            let (level, at) = self.access.usage.sent.get(name).copied().unwrap_or_default();
             let level = level.saturating_sub((now - at).saturating_mul(rate)) + 1_000;
             if level > rate.saturating_mul(1_000) {
                 return Err(reached(user, Limit::MessagesPerSecond, rate));
             }
-            self.access.usage.sent.insert(user.to_owned(), (level, now));
+            self.access.usage.sent.insert(name.to_owned(), (level, now));
         }
-        self.access.usage.stored.extend(stored.map(|stored| (user.to_owned(), stored)));
+        self.access.usage.stored.extend(stored.map(|stored| (name.to_owned(), stored)));
         Ok(())
     }
 
@@ -313,6 +315,7 @@ fn reached(user: &str, limit: Limit, most: u64) -> Refusal {
         Limit::DeadLetterBytes => ("bytes of dead letters", "remove them"),
     };
     let key = limit.key();
+    let user = user_name(user);
     let text = format!(
         "the user '{user}' has reached its limit of {most} {what}: {advice}, or raise {key} under [[user_limits]]"
     );

@@ -4,10 +4,13 @@
 //! placed again with their next message, and consumers that lost their right are closed at once.
 
 mod border;
+mod catalog;
 mod company;
 pub(crate) mod limits;
 mod neighbours;
+pub(crate) mod redaction;
 mod replies;
+pub(crate) mod requests;
 mod sharing;
 pub(crate) mod sight;
 mod users;
@@ -24,18 +27,19 @@ use crate::session;
 use crate::state::State;
 use crate::topic::settings;
 use crate::topic::settings::before_wildcards;
-use postroad_access::{Entries, On, Person, Verdict, way_of_queue};
+use postroad_access::{Entries, On, Person, Policy, Resource, Verdict, way_of_queue, way_of_topic};
 use postroad_model::address::{Address, Kind};
-use postroad_model::definition::{BASE_TOPIC, BRIDGE_CLIENT, Right, UserSettings};
+use postroad_model::definition::{BRIDGE_CLIENT, Right, UserSettings};
+use postroad_model::dialect::is_queue_of_topic;
 use postroad_model::id::ObjectKey;
+use postroad_model::login::user_name;
 use postroad_model::message::Message;
-use postroad_model::name::MAX_NAME_BYTES;
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::report::ReportOptions;
-use postroad_model::settings::{BrokerSettings, ObjectType};
+use postroad_model::settings::{BrokerSettings, ObjectType, TopicReader};
 use postroad_record::Record;
 use postroad_resolver::{Ask, Intent, Object, Place, Tables, resolve};
-use postroad_topics::{below, upwards};
+use postroad_topics::below;
 use std::collections::BTreeMap;
 
 /// Users with their groups, and what entries say of them.
@@ -50,6 +54,8 @@ pub(crate) struct Access {
     requests: replies::Requests,
     /// What users with limits have used up.
     usage: limits::Usage,
+    /// What neighbours were not told of subscriptions and sessions.
+    redaction: redaction::Redaction,
     /// The rest of the disk is kept for administrators.
     pub(crate) is_disk_low: bool,
 }
@@ -85,6 +91,10 @@ pub(crate) enum Subject {
     Queue(String),
     /// A topic or channel, by its topic string; empty for the root.
     Topic(String),
+    /// Every topic of a filter or channel.
+    Topics(String),
+    /// At least one resource.
+    Any,
     /// The broker.
     Broker,
     /// A temporary queue or topic, to send to.
@@ -97,8 +107,8 @@ impl Subject {
         match self {
             Self::Queue(name) => format!("queue '{name}'"),
             Self::Topic(name) if name.is_empty() => "all topics".to_owned(),
-            Self::Topic(name) => format!("topic '{name}'"),
-            Self::Broker => "this broker".to_owned(),
+            Self::Topic(name) | Self::Topics(name) => format!("topic '{name}'"),
+            Self::Broker | Self::Any => "this broker".to_owned(),
             Self::Temporary(to) => format!("the temporary destination '{}'", to.name),
         }
     }
@@ -119,6 +129,7 @@ fn refuse_unless(verdict: Verdict, user: &str, right: Right, subject: &Subject) 
     if verdict.allowed {
         return Ok(());
     }
+    let user = user_name(user);
     let (word, what) = (right.as_str(), subject.named());
     let decided = verdict
         .entry
@@ -194,6 +205,7 @@ impl State {
 
     /// Whether a user who once logged in does not exist any more.
     pub(crate) fn was_deleted(&self, user: &str) -> bool {
+        let user = user_name(user);
         let is_unknown = self.access.people.as_ref().is_some_and(|people| !people.contains_key(user));
         is_unknown
             && configure::plain::<UserSettings>(self, user).is_none()
@@ -205,16 +217,18 @@ impl State {
     /// whole broker can define one.
     fn person<'a>(&'a self, user: &'a str) -> Option<Person<'a>> {
         let groups = self.groups_of(user)?;
-        Some(Person { user, groups }).filter(|person| !person.is_admin() && !user.starts_with(BRIDGE_CLIENT))
+        Some(Person { user: user_name(user), groups })
+            .filter(|person| !person.is_admin() && !user.starts_with(BRIDGE_CLIENT))
     }
 
-    /// The groups of a user: those of the file, else those that an operator named, else those of its last login. `None` if nobody
+    /// The groups of a user: those of the file, else those that an operator named, else those of its credentials. `None` if nobody
     /// is asked for a right.
-    fn groups_of(&self, user: &str) -> Option<&[String]> {
+    fn groups_of(&self, principal: &str) -> Option<&[String]> {
+        let user = user_name(principal);
         let in_file = self.access.people.as_ref()?.get(user);
         let groups =
             in_file.or_else(|| configure::plain::<UserSettings>(self, user).map(|user| &user.groups));
-        let groups = groups.or_else(|| self.access.company.groups(user));
+        let groups = groups.or_else(|| self.access.company.groups(principal));
         Some(groups.map(Vec::as_slice).unwrap_or_default())
     }
 
@@ -242,44 +256,29 @@ impl State {
     fn way_of_subject(&self, user: &str, subject: &Subject) -> Vec<On> {
         let topic = match subject {
             Subject::Queue(name) => return way_of_queue(name).collect(),
-            Subject::Broker => return vec![On::Broker],
-            Subject::Topic(topic) => topic,
+            Subject::Broker | Subject::Any => return vec![On::Broker],
+            Subject::Topic(topic) | Subject::Topics(topic) => topic,
             Subject::Temporary(to) if to.is_topic => &to.name,
             Subject::Temporary(to) => return way_of_queue(&to.name).collect(),
         };
-        // Each place with the bytes of the topic that it leaves open.
-        let mut way = Vec::new();
-        let mut pass = |name: &str, rest: &str, open: usize| {
-            if !user.is_empty() && rest.split('/').next() == Some(user) {
-                way.push((open, On::Own(name.to_owned())));
-            }
-            way.push((open, On::Topic(name.to_owned())));
-        };
-        for string in upwards(topic) {
-            let (rest, open) =
-                (topic.get(string.len() + 1..).unwrap_or_default(), topic.len() - string.len());
-            if let Some(object) = self.topics.objects.get(string) {
-                pass(object, rest, open);
-            }
-            // An entry names a channel only if no topic object has that name.
-            if self.channels.contains_key(string) && settings::string_of_object(self, string).is_none() {
-                pass(string, rest, open);
-            }
-        }
-        pass(BASE_TOPIC, topic, usize::MAX);
-        let ends = topic.match_indices('.').map(|(end, _)| end).chain([topic.len()]);
-        let dotted = ends
-            .take_while(|end| *end < MAX_NAME_BYTES)
-            .map(|end| (topic.len() - end, On::Topic(format!("{}.>", &topic[..end]))));
-        way.extend(dotted.filter(|(_, on)| self.access.entries.has(on)));
-        way.sort_by_key(|(open, _)| *open);
-        way.into_iter().map(|(_, on)| on).chain([On::Broker]).collect()
+        way_of_topic(&self.access.entries, self, user_name(user), topic)
     }
 
-    pub(crate) fn verdict(&self, user: &str, right: Right, subject: &Subject) -> Verdict {
-        match self.person(user) {
-            Some(person) => self.verdict_of(person, right, subject),
-            None => Verdict { allowed: true, entry: None },
+    /// The policy for a principal; `None` if it may do everything.
+    fn policy<'a>(&'a self, principal: &'a str) -> Option<Policy<'a, Self>> {
+        Some(Policy { entries: &self.access.entries, catalog: self, person: self.person(principal)? })
+    }
+
+    /// The decision for every client and operator.
+    pub(crate) fn verdict(&self, principal: &str, right: Right, subject: &Subject) -> Verdict {
+        let Some(policy) = self.policy(principal) else { return Verdict { allowed: true, entry: None } };
+        match subject {
+            Subject::Queue(name) => policy.decide(right, Resource::Queue(name)),
+            Subject::Topic(topic) => policy.decide(right, Resource::Topic(topic)),
+            Subject::Topics(filter) => policy.decide(right, Resource::channel(filter)),
+            Subject::Broker => policy.decide(right, Resource::Broker),
+            Subject::Any => Verdict { allowed: policy.allows_any(right), entry: None },
+            Subject::Temporary(_) => self.verdict_of(policy.person, right, subject),
         }
     }
 
@@ -306,9 +305,13 @@ impl State {
         let Some(topics) = object.settings.topics.as_ref().filter(|topics| topics.user != user) else {
             return Ok(());
         };
-        if self.may_have_all(user, &topics.filter) {
+        let is_same_user = user_name(&topics.user) == user_name(user);
+        if self.may_have_all(user, &topics.filter)
+            || (is_same_user && self.covers(user, &topics.user, &topics.filter))
+        {
             return Ok(());
         }
+        let user = user_name(user);
         let (name, filter) = (&object.name, &topics.filter);
         let text = format!(
             "the user '{user}' may not receive all of '{filter}', which the subscription '{name}' has"
@@ -328,6 +331,9 @@ impl State {
         if topics.user == user || object.settings.object_type != ObjectType::Exclusive {
             return self.check_sharing(key, user);
         }
+        if user_name(&topics.user) == user_name(user) {
+            return self.check_backlog(key, user);
+        }
         let text = format!(
             "the subscription '{}' belongs to another user: choose another client id, or have an operator delete it",
             object.name
@@ -346,6 +352,10 @@ impl State {
         let object = reader.who.object().and_then(|object| self.objects.get(&object));
         let topics = object.and_then(|object| object.settings.topics.as_ref());
         let clearance = topics.map_or(Clearance::All, |topics| {
+            if let Err(error) = self.check_filling(topics) {
+                tracing::warn!(queue = %topics.to, %error, "a subscription no longer fills its queue");
+                return Clearance::None;
+            }
             // A session of a device has many filters, and none of its own.
             let filters = object
                 .filter(|_| reader.is_session())
@@ -359,6 +369,25 @@ impl State {
         if let Some(reader) = self.readers.get_mut(key) {
             reader.cleared = Some((now, clearance));
         }
+    }
+
+    /// A subscription that a user directed into a queue needs `send` or `manage` there, unless the queue's name determines the topic.
+    pub(crate) fn check_filling(&self, topics: &TopicReader) -> Result<(), Refusal> {
+        let TopicReader { user, to, filter, .. } = topics;
+        if user.is_empty() || to.is_empty() || is_queue_of_topic(to, filter) {
+            return Ok(());
+        }
+        let name = Address::parse(to, Some(Kind::Queue)).map_or_else(|_| to.clone(), |address| address.name);
+        let queue = match replies::is_temporary(&name) {
+            true => self.temporary_subject(&name, to.rsplit_once('@').map(|(_, broker)| broker)),
+            false => Subject::Queue(name),
+        };
+        if self.verdict(user, Right::Send, &queue).entry.is_none()
+            && self.verdict(user, Right::Manage, &queue).allowed
+        {
+            return Ok(());
+        }
+        self.check_right(user, Right::Send, &queue)
     }
 
     /// The part of a filter's topics that a user may have.
@@ -454,7 +483,8 @@ impl State {
     pub(crate) fn subject_meant(&self, on: RightOn, right: Right) -> Result<Subject, Refusal> {
         Ok(match on {
             RightOn::Queue(name) => Subject::Queue(name),
-            RightOn::Topic(topic) => Subject::Topic(topic),
+            RightOn::Topic(topic) => Subject::Topics(topic),
+            RightOn::Any => Subject::Any,
             RightOn::Broker => Subject::Broker,
             RightOn::Address(text) => {
                 let address = Address::parse(&text, None)?;
@@ -473,7 +503,9 @@ impl State {
     /// Says what a user may do, and which entry decides.
     pub(crate) fn explain_right(&self, user: &str, right: Right, subject: &Subject) -> RightView {
         let Verdict { allowed, entry } = self.verdict(user, right, subject);
-        let groups = self.groups_of(user).map(<[String]>::to_vec);
+        let groups = self.groups_of(user).map(|groups| {
+            groups.iter().filter(|it| postroad_access::groups::is_plain(it)).cloned().collect::<Vec<_>>()
+        });
         let reason = match (&entry, &groups) {
             (_, None) => "everybody may do everything: the broker asks for no login".to_owned(),
             (Some((name, on)), _) => format!("the entry '{name}' on {on} decides"),
@@ -497,7 +529,7 @@ impl State {
         }
         let looked_at = self.way_of_subject(user, subject).iter().map(ToString::to_string).collect();
         RightView {
-            user: user.to_owned(),
+            user: user_name(user).to_owned(),
             groups: groups.unwrap_or_default(),
             right: right.as_str(),
             on: subject.named(),

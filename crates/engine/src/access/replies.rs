@@ -11,6 +11,7 @@ use crate::store::Store;
 use postroad_access::Person;
 use postroad_model::definition::Right;
 use postroad_model::id::StoreKey;
+use postroad_model::login::user_name;
 use postroad_model::message::Message;
 use postroad_model::refusal::Refusal;
 use postroad_record::{Record, StoredEvent};
@@ -169,7 +170,12 @@ impl State {
     }
 
     pub(super) fn has_some_right(&self, person: Person<'_>) -> bool {
-        let mut allowed = self.access.entries.of(person).flat_map(|(.., entry)| &entry.allow);
+        let mut allowed = self
+            .access
+            .entries
+            .of(person)
+            .filter(|(.., entry)| person.is(&entry.who))
+            .flat_map(|(.., entry)| &entry.allow);
         allowed.any(|right| matches!(right, Right::Send | Right::Receive))
     }
 
@@ -191,7 +197,7 @@ impl State {
             && let Some(Subject::Temporary(to)) = self.subject_of_reply(message)
             && to.name.len() + to.broker.as_ref().map_or(0, String::len) <= LONGEST
         {
-            self.access.requests.note(&to, user);
+            self.access.requests.note(&to, user_name(user));
         }
     }
 }

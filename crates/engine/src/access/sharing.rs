@@ -1,46 +1,75 @@
 //! Shared subscriptions to topics. Each is filled by the rights of one user, at first its maker. Other users may share it if they
 //! may receive all of its topics (AU-10).
 
-use super::{Clearance, MANY_ENTRIES, stem_of};
+use super::{Subject, stem_of};
 use crate::broker::Broker;
 use crate::command::{ConnId, ConsumerKey};
+use crate::session;
 use crate::state::State;
-use crate::topic::settings::before_wildcards;
-use crate::topic::{network, settings};
-use postroad_access::On;
+use crate::topic::network;
 use postroad_model::definition::Right;
 use postroad_model::id::ObjectKey;
+use postroad_model::login::user_name;
+use postroad_model::refusal::{Code, Refusal};
 use postroad_model::settings::ObjectType;
 use postroad_record::Record;
-use postroad_topics::below;
 
 impl State {
     /// Whether a user may receive every topic of a filter. Entries for other users don't matter.
     pub(crate) fn may_have_all(&self, user: &str, filter: &str) -> bool {
-        let (clearance, root) = (self.clearance(user, filter), before_wildcards(filter));
-        if clearance != Clearance::Some {
-            return clearance == Clearance::All;
-        }
-        let denies = |on: &On| {
-            let (On::Topic(name) | On::Own(name)) = on else { return false };
-            let string = settings::string_of_object(self, name).unwrap_or(name);
-            let topic = match on {
-                On::Own(_) if string.is_empty() => user.to_owned(),
-                On::Own(_) => format!("{string}/{user}"),
-                _ => string.to_owned(),
-            };
-            (root.is_empty() || below(&topic, root).is_some()) && self.withholds(user, &topic)
+        user.is_empty() || self.verdict(user, Right::Receive, &Subject::Topics(filter.to_owned())).allowed
+    }
+
+    /// Whether a principal may receive every topic of a filter that an earlier one may.
+    pub(super) fn covers(&self, principal: &str, earlier: &str, filter: &str) -> bool {
+        let policies = [principal, earlier].into_iter().filter_map(|it| self.policy(it));
+        let mut samples = policies.flat_map(|policy| policy.samples(filter));
+        samples.all(|topic| !self.withholds(principal, &topic) || self.withholds(earlier, &topic))
+    }
+
+    /// Refuses a backlog that was collected for a token of the same user with more permissions.
+    pub(crate) fn check_backlog(&self, key: ObjectKey, principal: &str) -> Result<(), Refusal> {
+        let object = &self.objects[&key];
+        let Some(topics) = object.settings.topics.as_ref().filter(|it| it.user != principal) else {
+            return Ok(());
         };
-        let mut entries = self.access.entries.topics_with(Right::Receive);
-        // `A.>` allows the topic `A`, and not `A/B`.
-        !self.withholds(user, root)
-            && (root.is_empty() || !self.withholds(user, &format!("{root}/+")))
-            && !entries.by_ref().take(MANY_ENTRIES).any(denies)
-            && entries.next().is_none()
+        let is_empty = self.backlogs.get(&key).is_some_and(|queue| self.stores[*queue].log.len() == 0);
+        let covers = |filter: &String| self.covers(principal, &topics.user, filter);
+        let is_covered = match session::session_filters(self, &object.owner) {
+            Some(filters) if topics.filter.is_empty() => filters.keys().all(covers),
+            _ => covers(&topics.filter),
+        };
+        if is_empty || is_covered {
+            return Ok(());
+        }
+        let text = format!(
+            "the subscription '{}' holds messages for a token with more permissions: use such a token, or have an operator purge it",
+            object.name
+        );
+        Err(Refusal::new(Code::NotAuthorized, &object.name, text))
     }
 }
 
 impl Broker {
+    /// A resumed subscription gets the permissions of the credentials that resume it.
+    pub(crate) fn rebind(&mut self, key: ObjectKey, conn: ConnId) {
+        let principal = self.user_of(conn);
+        let topics = self.storage.state.objects[&key].settings.topics.as_ref();
+        if topics.is_some_and(|it| it.user != principal && user_name(&it.user) == user_name(principal)) {
+            self.set_principal(key, conn);
+        }
+    }
+
+    fn set_principal(&mut self, key: ObjectKey, conn: ConnId) {
+        let object = &self.storage.state.objects[&key];
+        let mut settings = (*object.settings).clone();
+        let Some(topics) = settings.topics.as_mut() else { return };
+        self.user_of(conn).clone_into(&mut topics.user);
+        let (reader, durable) = (object.reader, settings.persistent);
+        self.storage.record(Record::ObjectAltered { object: key, settings }, durable);
+        self.storage.state.readers[reader].cleared = None;
+    }
+
     /// Rights have changed. A subscription whose user lacks some of its topics goes to a consumer who has them all, and consumers who
     /// may not share it any more are closed.
     pub(super) fn review_sharers(&mut self) {
@@ -82,20 +111,21 @@ impl Broker {
 
     /// A new consumer inherits a subscription to which its user could not attach any more.
     pub(crate) fn inherit_orphan(&mut self, key: ObjectKey, conn: ConnId) {
+        if self.storage.state.consumer_of(key).is_none() {
+            self.rebind(key, conn);
+        }
         self.inherit(key, conn, |state, user, filter| state.withholds(user, &stem_of(filter)));
     }
 
     fn inherit(&mut self, key: ObjectKey, conn: ConnId, has_lost: impl Fn(&State, &str, &str) -> bool) {
         let (state, heir) = (&self.storage.state, self.user_of(conn));
         let object = &state.objects[&key];
-        let mut settings = (*object.settings).clone();
-        let Some(topics) = settings.topics.as_mut().filter(|topics| topics.user != heir) else { return };
+        let Some(topics) = object.settings.topics.as_ref().filter(|topics| topics.user != heir) else {
+            return;
+        };
         if has_lost(state, &topics.user, &topics.filter) && state.may_have_all(heir, &topics.filter) {
-            tracing::warn!(subscription = %object.name, from = %topics.user, to = heir, "a shared subscription goes by the rights of another user");
-            heir.clone_into(&mut topics.user);
-            let (reader, durable) = (object.reader, settings.persistent);
-            self.storage.record(Record::ObjectAltered { object: key, settings }, durable);
-            self.storage.state.readers[reader].cleared = None;
+            tracing::warn!(subscription = %object.name, from = user_name(&topics.user), to = user_name(heir), "a shared subscription goes by the rights of another user");
+            self.set_principal(key, conn);
         }
     }
 }

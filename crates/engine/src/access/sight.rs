@@ -233,6 +233,12 @@ fn hide_users(value: &mut Value) {
             items.iter_mut().for_each(hide_users);
         }
         Value::Object(members) => {
+            // In the list of demand, these are definitions of subscriptions, with their users and client ids.
+            if members.get("kind").is_some_and(|kind| kind == "broker")
+                && let Some(selectors) = members.get_mut("selectors")
+            {
+                *selectors = json!([]);
+            }
             for (name, member) in members {
                 match member {
                     Value::String(user) if name == "user" => user.clear(),

@@ -652,8 +652,9 @@ impl State {
             _ => {}
         }
         let object = reader.who.object().and_then(|object| self.objects.get(&object));
-        let user = object.and_then(|object| Some(object.settings.topics.as_ref()?.user.as_str()));
-        user.is_some_and(|user| self.withholds(user, topic))
+        let topics = object.and_then(|object| object.settings.topics.as_ref());
+        topics
+            .is_some_and(|topics| self.withholds(&topics.user, topic) || self.check_filling(topics).is_err())
     }
 
     /// Whether an event is one that the reader is to have.

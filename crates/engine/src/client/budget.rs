@@ -5,6 +5,7 @@ use crate::broker::Broker;
 use crate::client::Conn;
 use crate::command::ConnId;
 use crate::state::State;
+use postroad_model::login::user_name;
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::settings::{Limit, TopicReader};
 use postroad_selector::Selector;
@@ -43,7 +44,7 @@ impl Broker {
             self.clients.conns_of(user).map(Conn::links).sum::<u64>() + 1
         })?;
         state.check_limit(user, Limit::ClientMemory, || {
-            let of_user = |topics: &TopicReader| topics.user == *user;
+            let of_user = |topics: &TopicReader| user_name(&topics.user) == user_name(user);
             let subscriptions = state
                 .objects
                 .values()

@@ -98,7 +98,7 @@ impl Broker {
                 self.source_at(conn, address, spec)?
             }
         };
-        self.storage.state.check_temporary_owner(store, conn, self.user_of(conn))?;
+        self.storage.state.check_temporary_owner(store, conn, self.name_of_user(conn))?;
         let is_plain = address.as_ref().is_some_and(|address| address.object.is_none());
         let is_browser = spec.browse
             && spec.durable.is_none()
@@ -338,6 +338,7 @@ impl Broker {
             self.storage.state.check_claim(key, self.user_of(conn))?;
             if self.storage.state.same_definition(key, store, &wanted) {
                 self.take_over(key)?;
+                self.rebind(key, conn);
                 if spec.if_other == IfOther::Redefine {
                     self.storage.change_expiry(key, spec.expiry);
                 }
@@ -345,7 +346,9 @@ impl Broker {
             }
             if spec.if_other != IfOther::Redefine {
                 self.storage.state.check_taken(key, store, &wanted, spec.if_other)?;
-                return self.take_over(key).map(|()| key);
+                self.take_over(key)?;
+                self.rebind(key, conn);
+                return Ok(key);
             }
         }
         self.make_way(conn, name, found)?;

@@ -31,6 +31,7 @@ use crate::store::temporary::Watchers;
 use postroad_model::definition::BRIDGE_CLIENT;
 use postroad_model::id::StoreKey;
 use postroad_model::ineffective::{Advice, Warnings};
+use postroad_model::login::user_name;
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::small::SmallSet;
 use postroad_record::{Extra, SessionKey};
@@ -89,7 +90,7 @@ pub(crate) fn check_not_of_bridge(id: &str, protocol: &str) -> Result<(), Refusa
 impl Clients {
     /// Lets a connection in.
     pub(crate) fn admit(&mut self, id: ConnId, conn: Conn) {
-        self.by_user.entry(conn.client.user.clone()).or_default().insert(id);
+        self.by_user.entry(user_name(&conn.client.user).to_owned()).or_default().insert(id);
         self.conns.insert(id, Box::new(conn));
     }
 
@@ -99,16 +100,20 @@ impl Clients {
         self.on_the_way -= gone.on_the_way;
         self.tokens.forget(id);
         self.watches.forget(id);
-        self.watchers.forget(&gone.client.user, id);
-        if self.by_user.get_mut(&gone.client.user).is_some_and(|conns| conns.remove(&id) && conns.is_empty())
-        {
-            self.by_user.remove(&gone.client.user);
+        let user = user_name(&gone.client.user);
+        self.watchers.forget(user, id);
+        if self.by_user.get_mut(user).is_some_and(|conns| conns.remove(&id) && conns.is_empty()) {
+            self.by_user.remove(user);
         }
     }
 
     /// The connections of a user.
     pub(crate) fn conns_of(&self, user: &str) -> impl Iterator<Item = &Conn> {
-        self.by_user.get(user).into_iter().flatten().filter_map(|id| self.conns.get(id).map(Box::as_ref))
+        self.by_user
+            .get(user_name(user))
+            .into_iter()
+            .flatten()
+            .filter_map(|id| self.conns.get(id).map(Box::as_ref))
     }
 
     /// A connection that the engine has let in. One that it has refused may have sent commands already.
@@ -205,5 +210,10 @@ impl Broker {
     /// The user of a connection.
     pub(crate) fn user_of(&self, conn: ConnId) -> &str {
         self.clients.conns.get(&conn).map(|conn| conn.client.user.as_str()).unwrap_or_default()
+    }
+
+    /// The user's name alone, for ownership and display. Permissions need the principal of [`Self::user_of`].
+    pub(crate) fn name_of_user(&self, conn: ConnId) -> &str {
+        user_name(self.user_of(conn))
     }
 }

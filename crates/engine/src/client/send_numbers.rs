@@ -65,7 +65,7 @@ impl SendNumbers {
 impl Broker {
     /// No user can make the messages of another one look repeated.
     pub(crate) fn numbered(&self, conn: ConnId, number: &SendNumber) -> Numbered {
-        let producer = format!("{}\0{}", self.user_of(conn), number.producer);
+        let producer = format!("{}\0{}", self.name_of_user(conn), number.producer);
         Numbered(SendNumber { producer, sequence: number.sequence })
     }
 

@@ -5,6 +5,7 @@ use crate::client::{Clients, check_not_of_bridge};
 use crate::command::{ConnId, LinkNo, SignOn};
 use crate::effect::{Effect, Step};
 use crate::engine::Engine;
+use postroad_model::login::user_name;
 use postroad_model::refusal::{Code, Refusal};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -39,7 +40,7 @@ impl Clients {
 pub(crate) fn sign_on(engine: &mut Engine, conn: ConnId, SignOn { id, sole, token }: SignOn) {
     let clients = &mut engine.broker.clients;
     let Some(open) = clients.conns.get(&conn) else { return };
-    let token = Arc::<str>::from(format!("{}\0{token}", open.client.user));
+    let token = Arc::<str>::from(format!("{}\0{token}", user_name(&open.client.user)));
     clients.tokens.forget(conn);
     if let Some(&old) = clients.tokens.conns.get(&token) {
         engine.disconnect(old);

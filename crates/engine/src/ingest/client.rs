@@ -310,7 +310,7 @@ fn shared(
     }
     let is_same = |latest: &Arc<Extra>| {
         (&latest.transit, latest.topic.as_ref(), latest.report) == (&extra.transit, topic, extra.report)
-            && latest.sender() == user
+            && latest.principal() == user
     };
     latest.take_if(|latest| !is_same(latest));
     Arc::clone(latest.get_or_insert_with(|| {

@@ -9,6 +9,7 @@ use crate::effect::{Effect, Step};
 use crate::manage;
 use crate::store::{Kind, Store};
 use postroad_model::id::StoreKey;
+use postroad_model::login::user_name;
 use postroad_model::refusal::{Code, Refusal};
 use std::collections::BTreeSet;
 use std::ops::Bound;
@@ -105,7 +106,7 @@ fn count_client(broker: &Broker, id: ConnId, conn: &Conn) -> ClientCount {
     ClientCount {
         number: id.0,
         id: conn.client.id.clone(),
-        user: conn.client.user.clone(),
+        user: user_name(&conn.client.user).to_owned(),
         address: conn.client.address.clone(),
         protocol: conn.client.protocol,
         ends,

@@ -2,6 +2,8 @@
 //! earlier copies must not swallow it.
 
 use super::stores::selection_range;
+use crate::access::Subject;
+use crate::access::requests::Operator;
 use crate::admin::{Resend, Response, Selection, StoreKind, Stuck};
 use crate::broker::Broker;
 use crate::channel::retry::Retry;
@@ -16,6 +18,7 @@ use crate::state::State;
 use crate::store::Store;
 use crate::view::View;
 use postroad_model::address::{Address, Kind};
+use postroad_model::definition::Right;
 use postroad_model::id::{EventId, StoreKey};
 use postroad_model::message::Message;
 use postroad_model::refusal::{Code, Refusal};
@@ -32,6 +35,7 @@ pub(super) fn resend(
     queue: &str,
     selection: &Selection,
     to: &Resend,
+    principal: Option<&str>,
 ) -> Result<Response, Refusal> {
     let key = stores::store_key(&broker.storage.state, StoreKind::Queue, queue)?;
     let range = selection_range(selection, queue)?;
@@ -46,7 +50,10 @@ pub(super) fn resend(
             // An earlier one has pushed it out.
             continue;
         }
-        match resend_one(broker, key, &event, to) {
+        let allowed = principal.map_or(Ok(()), |principal| {
+            authorize(&Operator { state: &broker.storage.state, principal }, &event, to)
+        });
+        match allowed.and_then(|()| resend_one(broker, key, &event, to)) {
             Ok(()) => resent += 1,
             Err(refusal) => stuck.push(Stuck { id: event.id, reason: refusal.to_string() }),
         }
@@ -54,6 +61,25 @@ pub(super) fn resend(
         broker.storage.work.end_long_step();
     }
     Ok(Response::Resent { resent, stuck, next, last })
+}
+
+/// Refuses a message that would go where the operator may not send.
+fn authorize(operator: &Operator<'_>, event: &StoredEvent, to: &Resend) -> Result<(), Refusal> {
+    let dead = event.extra.as_ref().and_then(|extra| extra.dead.as_ref());
+    match (to, dead) {
+        (Resend::Retry, Some(dead)) if operator.state.object_of_dead(event)?.is_some() => {
+            operator.need(Right::Send, &Subject::Topic(dead.dest.clone()))
+        }
+        (Resend::Retry, _) => operator.send_to(&place_of_dead(event)?),
+        (Resend::Return, _) => {
+            // Without a readable reply-to nothing is sent, and `returned` gives the reason.
+            let reply_to =
+                operator.state.bodies.get(event.body).and_then(|it| crate::report::reply_address(it).ok());
+            reply_to.map_or(Ok(()), |address| operator.send_to(&address))
+        }
+        // The request was checked as a whole.
+        (Resend::Forward(_), _) => Ok(()),
+    }
 }
 
 /// The messages that are meant and that no consumer has, and where the next request begins.

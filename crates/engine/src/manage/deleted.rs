@@ -119,7 +119,7 @@ fn view((job, store, until): (JobKey, &Store, WallMs)) -> DeletedView {
     DeletedView { number: job.0, kind, name: store.name.clone(), messages, bytes: store.bytes, until }
 }
 
-fn find(state: &State, number: u64) -> Result<&Store, Refusal> {
+pub(crate) fn find(state: &State, number: u64) -> Result<&Store, Refusal> {
     kept(state).find(|(job, ..)| job.0 == number).map(|(_, store, _)| store).ok_or_else(|| {
         let text = format!("no deleted queue or channel with the number {number} is kept: see their list");
         Refusal::new(Code::UnknownQueue, number.to_string(), text)

@@ -31,6 +31,7 @@ mod unreached;
 mod views;
 pub(crate) mod waiting;
 
+use crate::access::requests::Operator;
 use crate::admin::{ConsoleRequest, Request, Response, StatusView};
 use crate::broker::Broker;
 use crate::engine::Engine;
@@ -86,10 +87,19 @@ impl Engine {
 
 /// Carries out one request; `None` if it is answered later.
 fn administer(engine: &mut Engine, reply: u64, request: Request) -> Option<Result<Response, Refusal>> {
-    carry_out(engine, reply, request).transpose()
+    let Request::As { principal, request } = request else {
+        return carry_out(engine, reply, request, None).transpose();
+    };
+    let authorized = Operator { state: engine.state(), principal: &principal }.authorize(&request);
+    authorized.and_then(|()| carry_out(engine, reply, *request, Some(&principal))).transpose()
 }
 
-fn carry_out(engine: &mut Engine, reply: u64, request: Request) -> Result<Option<Response>, Refusal> {
+fn carry_out(
+    engine: &mut Engine,
+    reply: u64,
+    request: Request,
+    by: Option<&str>,
+) -> Result<Option<Response>, Refusal> {
     let broker = &mut engine.broker;
     Ok(Some(match request {
         Request::PutChannel { name, settings } => {
@@ -111,7 +121,9 @@ fn carry_out(engine: &mut Engine, reply: u64, request: Request) -> Result<Option
         Request::BrowseStore { kind, name, selection, page } => {
             browse::browse_store(broker, kind, &name, &selection, &page)?
         }
-        Request::Resend { queue, selection, to } => dead_letters::resend(broker, &queue, &selection, &to)?,
+        Request::Resend { queue, selection, to } => {
+            dead_letters::resend(broker, &queue, &selection, &to, by)?
+        }
         Request::ListScheduled { kind, name, page } => scheduled::list_scheduled(broker, kind, &name, &page)?,
         Request::CancelScheduled { kind, name, number } => {
             scheduled::cancel_scheduled(engine.storage(), kind, &name, number)?
@@ -199,6 +211,7 @@ fn carry_out_for_broker(
         Request::Applying(begins) => set_applying(&mut engine.broker, begins),
         Request::SetBroker(settings) => set_broker(engine, &settings),
         Request::ExplainRight { user, right, on } => engine.state().right_of(&user, right, on)?,
+        Request::Visibility { principal } => engine.state().visibility(&principal),
         Request::Separate => separate::separate(engine)?,
         Request::Claimed { trusted } => {
             engine.storage().state.note_claim(trusted);

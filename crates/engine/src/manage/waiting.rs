@@ -7,8 +7,9 @@ use crate::scheduler::Task;
 
 /// Carries out an operator's request, and answers it unless it is answered later.
 pub(crate) fn take_request(engine: &mut Engine, reply: u64, request: Request) {
+    let inner = if let Request::As { request, .. } = &request { &**request } else { &request };
     let looks = matches!(
-        request,
+        inner,
         Request::BrowseStore { .. }
             | Request::BrowseObject { .. }
             | Request::Console(crate::admin::ConsoleRequest::Publications { .. })

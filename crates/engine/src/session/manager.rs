@@ -14,6 +14,7 @@ use crate::topic::{publish, retained, settings};
 use postroad_model::address::{Address, Kind};
 use postroad_model::definition::Right;
 use postroad_model::id::WallMs;
+use postroad_model::login::user_name;
 use postroad_model::message::Message;
 use postroad_model::name::check_topic;
 use postroad_model::refusal::{Code, Refusal};
@@ -146,13 +147,18 @@ impl<'a> SessionManager<'a> {
         let session = sessions.by_client.get(&client.id).and_then(|key| sessions.all.get(key));
         let state = &self.broker.storage.state;
         let is_taken = |session: &Session| {
-            session.user != client.user
+            user_name(&session.user) != user_name(&client.user)
                 && !state.was_deleted(&session.user)
                 && session::is_whole(state, session)
         };
         if state.knows_users() && session.is_some_and(|session| is_taken(session)) {
             let text = format!("the client id '{}' belongs to another user: choose another one", client.id);
             return Err(Refusal::new(Code::NotAuthorized, client.id.clone(), text));
+        }
+        let resumed = session
+            .filter(|it| !open.clean && it.expiry > 0 && user_name(&it.user) == user_name(&client.user));
+        if let Some(object) = resumed.and_then(|session| session::session_object(state, session)) {
+            state.check_backlog(object, &client.user)?;
         }
         self.broker.check_budget(conn, None)?;
         let waiting_will = open.will.as_deref().filter(|will| will.delay > 0).map_or(0, super::bytes_of);
@@ -174,7 +180,7 @@ impl<'a> SessionManager<'a> {
     pub(super) fn resume(&mut self, key: SessionKey, user: &str, clean: bool) -> bool {
         let state = &self.broker.storage.state;
         let session = &state.sessions.all[&key];
-        let is_own = session.user == user || !state.knows_users();
+        let is_own = user_name(&session.user) == user_name(user) || !state.knows_users();
         let goes_on = !clean && session.expiry > 0 && is_own && session::is_whole(state, session);
         if let Some(old) = session.conn {
             let text = format!("another connection has the client id '{}' now", session.client);
@@ -263,7 +269,7 @@ impl<'a> SessionManager<'a> {
         let retain = retain && !self.is_outdated(key, &topic);
         let state = self.state();
         if state.was_deleted(&user) {
-            return tracing::warn!(%client, %topic, %user, "a will was not published: its user was deleted");
+            return tracing::warn!(%client, %topic, user = user_name(&user), "a will was not published: its user was deleted");
         }
         if let Err(refusal) = state.check_right(&user, Right::Send, &Subject::Topic(topic.clone())) {
             return tracing::warn!(%client, %topic, error = %refusal, "a will was not published");

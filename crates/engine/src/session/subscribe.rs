@@ -162,6 +162,9 @@ impl SessionManager<'_> {
     /// Attaches a client to the queue of its session, if that has one.
     pub(super) fn consume(&mut self, conn: ConnId, key: SessionKey) {
         let Some(queue) = self.queue_of(key) else { return };
+        if let Some(object) = self.state().stores[queue].backlog_of {
+            self.broker.rebind(object, conn);
+        }
         let mut consumer = Consumer::new(conn, SESSION_LINK, queue, Source::Queue);
         consumer.user = self.state().knows_users().then(|| self.broker.user_of(conn).into());
         let consumer = self.broker.insert_consumer(consumer, 0);

@@ -12,6 +12,7 @@ use crate::topic::settings::before_wildcards;
 use postroad_engine_api::NETWORK;
 use postroad_model::definition::SUBSCRIPTION_QUEUE;
 use postroad_model::id::{BrokerId, WallMs};
+use postroad_model::login::user_name;
 use postroad_model::name::MAX_NAME_BYTES;
 use postroad_network::{Key, Value, Wanted};
 use postroad_record::{SessionChange, SessionKey, Will};
@@ -19,9 +20,11 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The entry is that of a broker with this prefix before the client id. Brokers of earlier versions pass such an entry on.
-const PREFIX: &str = "$client/";
+pub(crate) const PREFIX: &str = "$client/";
 /// Client ids that one turn reviews.
 const AT_ONCE: usize = 256;
+/// Maximum size of the topics in a claim.
+const TOPIC_BYTES: usize = 4_096;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct Claim {
@@ -32,6 +35,34 @@ struct Claim {
     user: String,
     /// Whether its broker checks logins. Elsewhere a client may call itself by any name.
     has_login: bool,
+    /// The topics for which other brokers need the claim. Empty if they are unknown.
+    #[serde(default)]
+    topics: BTreeSet<String>,
+}
+
+/// The topics in the text of a claim.
+pub(crate) fn topics_of_claim(text: &str) -> BTreeSet<String> {
+    serde_json::from_str::<Claim>(text).map(|claim| claim.topics).unwrap_or_default()
+}
+
+/// The topics of a claim. A session is shared only where all of its topics cross, so one of them is enough. A claim also has to
+/// reach the earlier sessions that it replaces.
+fn claim_topics(
+    state: &State,
+    session: &Session,
+    opened: WallMs,
+    heard: &[(BrokerId, Claim)],
+) -> BTreeSet<String> {
+    let earlier = heard.iter().map(|(_, claim)| claim).filter(|claim| claim.opened < opened);
+    let own = network_topics(state, session).next().map(|topic| state.topics.abroad.outward_text(topic));
+    let topics: BTreeSet<String> =
+        earlier.clone().flat_map(|claim| claim.topics.iter().cloned()).chain(own).collect();
+    let is_known = earlier.into_iter().all(|claim| !claim.topics.is_empty());
+    if is_known && topics.iter().map(String::len).sum::<usize>() <= TOPIC_BYTES {
+        topics
+    } else {
+        BTreeSet::new()
+    }
 }
 
 /// This broker's part in the claims.
@@ -106,14 +137,15 @@ impl SessionManager<'_> {
             return;
         }
         let (client, user, heard) =
-            (session.client.clone(), session.user.clone(), hear(state, &session.client));
+            (session.client.clone(), user_name(&session.user).to_owned(), hear(state, &session.client));
         let latest = heard.iter().map(|(_, claim)| claim.opened).fold(session.opened, WallMs::max);
         let opened = state.now.wall.max(latest.saturating_add(1));
         let earlier = state.sessions.claims.cleaning.get(&client).filter(|claim| claim.user == user);
         let cleaned = if clean { opened } else { earlier.map_or(session.cleaned, |claim| claim.cleaned) };
         if heard.iter().any(|(_, claim)| claim.opened < cleaned) {
             let has_login = state.knows_users();
-            state.sessions.claims.cleaning.insert(client, Claim { opened, cleaned, user, has_login });
+            let topics = claim_topics(state, session, opened, &heard);
+            state.sessions.claims.cleaning.insert(client, Claim { opened, cleaned, user, has_login, topics });
         }
         self.change(key, SessionChange::Stamped { opened, cleaned });
         note_change(&mut self.broker.storage, key);
@@ -137,7 +169,7 @@ impl SessionManager<'_> {
         let Some(&key) = state.sessions.by_client.get(client) else { return };
         let session = &state.sessions.all[&key];
         let (is_later, clean) = (claim.opened > session.opened, claim.cleaned > session.opened);
-        let is_own = (claim.has_login && session.user == claim.user) || !state.knows_users();
+        let is_own = (claim.has_login && user_name(&session.user) == claim.user) || !state.knows_users();
         let has_effect = clean || session.conn.is_some() || session.will.is_some();
         let will = session.will.clone().filter(|will| will.retain);
         if session.opened == 0 || !(is_later && is_own && has_effect && is_shared_with(state, key, broker)) {
@@ -164,7 +196,13 @@ impl SessionManager<'_> {
             .filter(|it| {
                 it.opened != 0 && (any_before(it.opened) || network_topics(state, it).next().is_some())
             })
-            .map(|it| Claim { opened: it.opened, cleaned: it.cleaned, user: it.user.clone(), has_login })
+            .map(|it| Claim {
+                opened: it.opened,
+                cleaned: it.cleaned,
+                user: user_name(&it.user).to_owned(),
+                has_login,
+                topics: claim_topics(state, it, it.opened, heard),
+            })
             .or_else(|| state.sessions.claims.cleaning.get(client).cloned());
         let (key, Some(network)) = (key_for(client), state.links.network.as_mut()) else { return };
         if !network.has_own(&key) {

@@ -266,7 +266,7 @@ impl Broker {
     /// A message that stays in the schedule keeps its room, so its event needs its own, and counts as a send of its user. A store
     /// without events takes one beyond its capacity: no consumer could make room there.
     fn admit_repeat(&mut self, key: StoreKey, event: &StoredEvent, facts: &Facts) -> Result<(), Refusal> {
-        if let Some(user) = event.sender() {
+        if let Some(user) = event.principal() {
             let size = self.storage.state.bodies.size(event.body);
             self.storage.state.charge_repeat(user, size, facts.stays_on_disk)?;
         }
@@ -473,7 +473,7 @@ impl State {
     /// Whether the user of a scheduled message could still send it to this store. The name that it wrote is not kept, so any alias
     /// of a queue counts, and for a temporary store or one on the way to another broker the user only has to exist.
     fn may_repeat(&self, store: &Store, event: &StoredEvent) -> bool {
-        let Some(user) = event.sender() else { return true };
+        let Some(user) = event.principal() else { return true };
         if self.was_deleted(user) {
             return false;
         }

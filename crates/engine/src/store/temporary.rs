@@ -12,6 +12,7 @@ use crate::store::Store;
 pub(crate) use postroad_engine_api::Maker;
 use postroad_model::compatibility::Behaviour;
 use postroad_model::id::StoreKey;
+use postroad_model::login::user_name;
 use postroad_model::name::check_queue_name;
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::settings::{ChannelSettings, QueueSettings, Retention};
@@ -106,8 +107,10 @@ impl Broker {
 
     /// Tells a connection of the temporary destinations that clients of its user have named, now and from now on.
     pub(crate) fn watch_temporaries(&mut self, conn: ConnId, link: LinkNo) {
-        let Some(user) = self.clients.conns.get(&conn).map(|conn| &conn.client.user) else { return };
-        let watched = self.clients.watchers.0.entry(user.clone()).or_default();
+        let Some(user) = self.clients.conns.get(&conn).map(|conn| user_name(&conn.client.user)) else {
+            return;
+        };
+        let watched = self.clients.watchers.0.entry(user.to_owned()).or_default();
         watched.conns.insert(conn);
         for (name, &is_topic) in &watched.named {
             self.storage
@@ -151,7 +154,7 @@ impl Broker {
         definition: StoreDefinition,
         name: Option<String>,
     ) -> Option<StoreKey> {
-        let user = self.clients.conns.get(&conn)?.client.user.as_str().into();
+        let user = user_name(&self.clients.conns.get(&conn)?.client.user).into();
         let name = name.unwrap_or_else(|| format!("$tmp.{}", base32(self.storage.work.new_uid().0)));
         let store = self.storage.create_store(&name, definition, MadeBy::FirstUse, false);
         if let Some(state) = self.storage.state.store_mut(store) {

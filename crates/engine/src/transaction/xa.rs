@@ -16,6 +16,7 @@ use crate::transaction::{
 };
 use postroad_engine_api::{XaAnswer, XaError, XaOrder};
 use postroad_model::definition::Right;
+use postroad_model::login::user_name;
 use postroad_model::refusal::{Code, Refusal};
 use postroad_record::{Decision, PreparedBranch, Record, Xid};
 use std::collections::BTreeSet;
@@ -145,7 +146,8 @@ impl Coordinator<'_> {
 
     /// Application servers may recover as another user than their programs.
     fn may_decide(&self, user: &str, owner: &str) -> bool {
-        user == owner || self.engine.state().verdict(user, Right::Manage, &Subject::Broker).allowed
+        user_name(user) == user_name(owner)
+            || self.engine.state().verdict(user, Right::Manage, &Subject::Broker).allowed
     }
 
     fn in_doubt_for(&self, user: &str) -> Vec<Xid> {
@@ -157,7 +159,7 @@ impl Coordinator<'_> {
 
     /// Two users have two branches, because each decides only its own.
     fn add_part(&mut self, user: String, xid: Xid, part: Part) -> Answer {
-        let is_foreign = self.owner_of(&xid).is_some_and(|owner| owner != user);
+        let is_foreign = self.owner_of(&xid).is_some_and(|owner| user_name(owner) != user_name(&user));
         let Transactions { branches, open, .. } = &mut self.engine.transactions;
         if branches.len() >= MAX_BRANCHES {
             branches.retain(|_, branch| branch.parts.iter().any(|part| open.contains_key(&part.txn)));
@@ -411,7 +413,7 @@ fn view(engine: &Engine, xid: &Xid) -> TransactionView {
     let destinations: BTreeSet<&str> = sent.chain(read).collect();
     TransactionView {
         id: xid.to_string(),
-        user: transaction.client.user.clone(),
+        user: user_name(&transaction.client.user).to_owned(),
         client: transaction.client.id.clone(),
         prepared: state.prepared.branches[xid].at,
         sends: transaction.puts.len() as u64,

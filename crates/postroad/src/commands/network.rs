@@ -22,7 +22,8 @@ Examples:
   postroad explain PAY@munich --trace                   asks munich, too
   postroad explain orders --intent consume
   postroad explain message ID:7c2f --trace               where a message is, at all brokers, and which joins took it
-  postroad explain right shop-1 ORDERS.EU receive       whether a user may, and which entry decides
+  postroad explain access shop-1 receive ORDERS.EU      whether a user may, and which entry decides
+  postroad explain right shop-1 ORDERS.EU               the same for all actions
   postroad explain PAYMENTS --with postroad.toml        a file with which no broker runs yet")]
 pub(crate) struct ExplainCommand {
     #[command(flatten)]
@@ -110,6 +111,13 @@ impl ExplainCommand {
             [noun, id] if noun == "message" => return self.explain_message(id),
             [noun, user, on] if noun == "right" => {
                 return explain_right(&self.api.connect()?, user, on, None);
+            }
+            [noun, user, action, on] if noun == "access" => {
+                return explain_right(&self.api.connect()?, user, on, Some(action));
+            }
+            [noun, ..] if noun == "access" => {
+                return Err(Failure::usage("'explain access' needs a user, an action and a name")
+                    .with_advice("write 'postroad explain access USER ACTION NAME'"));
             }
             [noun, user, on, right] if noun == "right" => {
                 return explain_right(&self.api.connect()?, user, on, Some(right));

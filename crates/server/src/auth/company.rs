@@ -3,6 +3,7 @@
 use super::directory::Directory;
 use super::issuer::Issuer;
 use crate::ServeError;
+use postroad_access::groups;
 use postroad_config::{Config, LdapSettings, OauthSettings, Provider};
 use postroad_tls::Trust;
 use serde::{Deserialize, Serialize};
@@ -175,6 +176,18 @@ impl Account {
         groups.sort_unstable();
         groups.dedup();
         Ok(Self { user, groups, mark, issued: 0, until: None })
+    }
+
+    /// Adds memberships of the kinds that only a directory has.
+    pub(super) fn with_memberships(mut self, memberships: Vec<String>, admin_groups: &[String]) -> Self {
+        if admin_groups.iter().any(|group| groups::is_member(&memberships, group)) {
+            self.groups.push(ADMIN.to_owned());
+        }
+        let reserved = [groups::ignoring_case(ADMIN), groups::deny_only(ADMIN)];
+        self.groups.extend(memberships.into_iter().filter(|it| !reserved.contains(it)));
+        self.groups.sort_unstable();
+        self.groups.dedup();
+        self
     }
 }
 

@@ -154,12 +154,12 @@ impl Logins {
             engine.ask(ask::admit_company_user(user.clone(), groups, issued)).await
         };
         let denied = match timeout(KEPT_WITHIN, kept).await.unwrap_or(Err(AdminError::Busy)) {
-            Ok(()) => {
+            Ok(principal) => {
                 return Ok(Caller {
                     user,
                     brokers: Arc::default(),
                     via,
-                    proof: Proof::Company { mark, until },
+                    proof: Proof::Company { mark, until, principal },
                 });
             }
             Err(AdminError::Refused(refusal)) if refusal.code == Code::NameTaken => {

@@ -1,7 +1,9 @@
 //! An LDAP directory: it checks a password by a bind, and names the user's groups (LGN-1). Each login has a connection of its own.
 
 use super::company::{Account, Denied, Loaded, mark_of};
+use super::directory_groups::{Memberships, memberships};
 use super::passwords::Code;
+use ldap3::adapters::{Adapter, EntriesOnly, PagedResults};
 use ldap3::{Ldap, LdapConnAsync, LdapConnSettings, LdapError, Scope, SearchEntry, dn_escape, ldap_escape};
 use postroad_config::LdapSettings;
 use std::hash::{BuildHasher, RandomState};
@@ -15,6 +17,8 @@ use tokio::time::{Instant, timeout, timeout_at};
 pub(super) const PREFIX: &str = "ldap:";
 /// Bytes of a name or a password at most that the directory is asked about.
 const LONGEST: usize = 1_024;
+/// Entries per page of a search (RFC 2696).
+const PAGE: i32 = 250;
 /// Results of a bind that are about the user (RFC 4511, appendix A): constraintViolation, noSuchObject, invalidDNSyntax,
 /// inappropriateAuthentication, invalidCredentials, insufficientAccessRights and unwillingToPerform.
 const REFUSALS: [u32; 7] = [19, 32, 34, 48, 49, 50, 53];
@@ -64,7 +68,7 @@ pub(super) fn fault(settings: &LdapSettings) -> Option<String> {
 }
 
 /// A filter with escaped values in place of `{user}` and `{dn}`. A placeholder within a value stays as it is.
-fn filter(pattern: &str, user: &str, dn: &str) -> String {
+pub(super) fn filter(pattern: &str, user: &str, dn: &str) -> String {
     let parts = pattern.split("{dn}").map(|part| part.replace("{user}", &ldap_escape(user)));
     parts.collect::<Vec<_>>().join(&ldap_escape(dn))
 }
@@ -194,18 +198,13 @@ impl Directory {
         if let Some(base) = &settings.user_base {
             // Two entries must not become one user, whatever `user_filter` finds them by.
             let by_name = format!("({}={})", settings.user_attribute, ldap_escape(name));
-            if search(ldap, (base, Scope::Subtree), &by_name, &settings.user_attribute).await?.len() > 1 {
+            if search(ldap, (base, Scope::Subtree), &by_name, &[&settings.user_attribute]).await?.len() > 1 {
                 return Err(Denied::Refused("several entries of the directory have this user's name"));
             }
         }
-        let mut groups = Vec::new();
-        if let Some(base) = &settings.group_base {
-            let filter = filter(&settings.group_filter, name, &entry.dn);
-            for group in search(ldap, (base, Scope::Subtree), &filter, &settings.group_attribute).await? {
-                groups.extend(values(&group, &settings.group_attribute).cloned());
-            }
-        }
-        Account::new((PREFIX, &name.to_lowercase()), groups, &settings.admin_groups, self.mark)
+        let Memberships { names, others } = memberships(ldap, settings, name, &entry).await?;
+        let account = Account::new((PREFIX, &name.to_lowercase()), names, &settings.admin_groups, self.mark)?;
+        Ok(account.with_memberships(others, &settings.admin_groups))
     }
 
     /// Binds as the account that searches, if there is one.
@@ -221,8 +220,8 @@ impl Directory {
     async fn find_user(&self, ldap: &mut Ldap, name: &str, dn: &str) -> Result<SearchEntry, Denied> {
         let settings = &self.loaded.settings;
         let place = settings.user_base.as_deref().map_or((dn, Scope::Base), |base| (base, Scope::Subtree));
-        let mut found =
-            search(ldap, place, &filter(&settings.user_filter, name, dn), &settings.user_attribute).await?;
+        let attributes = [&settings.user_attribute, "objectSid", "primaryGroupID", "gidNumber"];
+        let mut found = search(ldap, place, &filter(&settings.user_filter, name, dn), &attributes).await?;
         match (found.pop(), found.is_empty()) {
             (Some(entry), true) if !entry.dn.is_empty() => Ok(entry),
             (Some(_), false) => Err(Denied::Refused("several entries of the directory have this name")),
@@ -240,18 +239,27 @@ async fn bind_user(ldap: &mut Ldap, dn: &str, password: &str) -> Result<(), Deni
 }
 
 /// All entries that a filter matches. A part of them is an error.
-async fn search(
+pub(super) async fn search(
     ldap: &mut Ldap,
     (base, scope): (&str, Scope),
     filter: &str,
-    attribute: &str,
+    attributes: &[&str],
 ) -> Result<Vec<SearchEntry>, Denied> {
-    let found = ldap.search(base, scope, filter, [attribute]).await.and_then(ldap3::SearchResult::success);
-    let (entries, _) = found.map_err(|error| failed(&format!("the search in '{base}'"))(error))?;
-    Ok(entries.into_iter().map(SearchEntry::construct).collect())
+    let all_pages = async {
+        let adapters: Vec<Box<dyn Adapter<_, _>>> =
+            vec![Box::new(EntriesOnly::new()), Box::new(PagedResults::new(PAGE))];
+        let attributes: Vec<String> = attributes.iter().map(|it| (*it).to_owned()).collect();
+        let mut stream = ldap.streaming_search_with(adapters, base, scope, filter, attributes).await?;
+        let mut entries = Vec::new();
+        while let Some(entry) = stream.next().await? {
+            entries.push(SearchEntry::construct(entry));
+        }
+        stream.finish().await.success().map(|_| entries)
+    };
+    all_pages.await.map_err(|error| failed(&format!("the search in '{base}'"))(error))
 }
 
-fn values<'a>(entry: &'a SearchEntry, attribute: &'a str) -> impl Iterator<Item = &'a String> {
+pub(super) fn values<'a>(entry: &'a SearchEntry, attribute: &'a str) -> impl Iterator<Item = &'a String> {
     entry.attrs.iter().filter(|(name, _)| name.eq_ignore_ascii_case(attribute)).flat_map(|(_, values)| values)
 }
 

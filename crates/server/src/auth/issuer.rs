@@ -50,6 +50,8 @@ pub(super) struct Published {
 #[derive(Debug, Deserialize)]
 pub(super) struct Discovery {
     issuer: String,
+    /// AD FS names another issuer in its access tokens than in its ID tokens.
+    access_token_issuer: Option<String>,
     jwks_uri: String,
     pub(super) authorization_endpoint: Option<String>,
     pub(super) token_endpoint: Option<String>,
@@ -124,11 +126,16 @@ impl Issuer {
             header.filter(|header| header.alg.family() != AlgorithmFamily::Hmac && header.crit.is_none());
         let header = header.ok_or(Denied::Refused("the token is no JWT that is signed with a public key"))?;
         let mut validation = Validation::new(header.alg);
-        validation.set_issuer(&[&self.loaded.settings.issuer]);
+        let published = self.published().await?;
+        let mut issuers = vec![&self.loaded.settings.issuer];
+        if audience == self.loaded.settings.audience {
+            issuers.extend(&published.endpoints.access_token_issuer);
+        }
+        validation.set_issuer(&issuers);
         validation.set_audience(&[audience]);
         validation.set_required_spec_claims(&["exp", "iss", "aud"]);
         validation.validate_nbf = true;
-        if let Some(decided) = self.published().await?.verify(token, &header, &validation) {
+        if let Some(decided) = published.verify(token, &header, &validation) {
             return decided;
         }
         // The issuer may have a new key.

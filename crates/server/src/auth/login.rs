@@ -44,10 +44,18 @@ pub(crate) enum Proof {
     /// With a certificate: its id, and those of its authorities.
     Certificate(Arc<[String]>),
     /// At the directory or the issuer whose settings have this mark. It ends at a time, in milliseconds since 1970, if there is one.
-    Company { mark: u64, until: Option<u64> },
+    Company { mark: u64, until: Option<u64>, principal: String },
 }
 
 impl Caller {
+    /// The principal that has the permissions of these credentials.
+    pub(crate) fn principal(&self) -> &str {
+        match &self.proof {
+            Proof::Company { principal, .. } => principal,
+            Proof::Password(_) | Proof::Certificate(_) => &self.user,
+        }
+    }
+
     /// The time that is left of a login that ends by itself.
     pub(crate) fn time_left(&self) -> Option<Duration> {
         let Proof::Company { until, .. } = self.proof else { return None };

@@ -5,6 +5,7 @@ pub(crate) mod certificates;
 pub(crate) mod company;
 mod company_login;
 mod directory;
+mod directory_groups;
 mod issuer;
 pub(crate) mod link_files;
 pub(crate) mod login;

@@ -53,16 +53,12 @@ struct Tokens {
 }
 
 /// Adds the claims that an ID token lacks.
-fn complete(claims: &mut Value, more: &Value) -> Result<(), Denied> {
-    if more["sub"] != claims["sub"] {
-        return Err(Denied::Refused("the issuer describes another user than the ID token"));
-    }
+fn complete(claims: &mut Value, more: &Value) {
     for (name, value) in more.as_object().into_iter().flatten() {
         if claims.get(name).is_none() {
             claims[name] = value.clone();
         }
     }
-    Ok(())
 }
 
 fn lacks(endpoint: &str) -> Denied {
@@ -138,7 +134,8 @@ impl Issuer {
             && is_token(&access_token)
             && let Ok(more) = self.verify(&access_token, &settings.audience).await
         {
-            complete(&mut claims, &more)?;
+            // Both tokens came in one response. Their `sub` differs at Okta and Entra ID.
+            complete(&mut claims, &more);
         }
         // Others tell a user's claims only there (OpenID Connect Core 1.0, section 5.4).
         if let Some(endpoint) =
@@ -147,7 +144,11 @@ impl Issuer {
             let bearer = format!("Bearer {access_token}");
             let more =
                 self.call(endpoint, move |agent, url| agent.get(url).header("authorization", bearer).call());
-            complete(&mut claims, &more.await?)?;
+            let more: Value = more.await?;
+            if more["sub"] != claims["sub"] {
+                return Err(Denied::Refused("the issuer describes another user than the ID token"));
+            }
+            complete(&mut claims, &more);
         }
         if claim(&claims, &settings.groups_claim).is_none() {
             tracing::warn!(

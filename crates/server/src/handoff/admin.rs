@@ -1,6 +1,7 @@
 //! How handlers reach the engine: a bounded queue of requests, each with the place for its answer.
 
 use crate::handoff::bridges::Bridges;
+use crate::handoff::visible::{FilteredPage, Visible};
 use crate::startup::define::ReadFile;
 use postroad_api::ask::Ask;
 use postroad_api::{Reload, Request, Response};
@@ -32,6 +33,10 @@ pub struct AdminHandle {
     reloads: Option<mpsc::Sender<ReloadCall>>,
     /// The connections of bridges.
     pub(crate) bridges: Bridges,
+    /// The principal whose permissions the requests need; `None` for the broker's own requests.
+    principal: Option<Arc<str>>,
+    /// The names that responses may contain.
+    pub(crate) visible: Visible,
 }
 
 /// Why a request has no answer.
@@ -63,7 +68,19 @@ impl AdminHandle {
             file: Arc::default(),
             reloads: None,
             bridges: Bridges::default(),
+            principal: None,
+            visible: Visible::default(),
         }
+    }
+
+    /// A handle with the permissions of a principal.
+    pub(crate) fn acting_as(&self, principal: &str, visible: Visible) -> Self {
+        Self { principal: Some(principal.into()), visible, ..self.clone() }
+    }
+
+    /// A handle with all permissions, for responses that are not passed on to the caller as they are.
+    pub(crate) fn unrestricted(&self) -> Self {
+        Self { principal: None, visible: Visible::default(), ..self.clone() }
     }
 
     /// The same handle, and where requests to read the configuration file again arrive.
@@ -102,7 +119,16 @@ impl AdminHandle {
     /// # Errors
     /// The engine's refusal, or that there is no engine to answer.
     pub async fn ask<T>(&self, Ask { name, request, read, .. }: Ask<T>) -> Result<T, AdminError> {
-        typed(name, read, answer(self.send(request).await?).await?)
+        if self.visible.is_all() {
+            return typed(name, read, answer(self.send(request).await?).await?);
+        }
+        let mut page = FilteredPage::new(request);
+        loop {
+            let response = answer(self.send(page.request()).await?).await?;
+            if let Some(complete) = page.add(&self.visible, response)? {
+                return typed(name, read, complete);
+            }
+        }
     }
 
     /// As [`AdminHandle::ask`], with the untyped response.
@@ -122,6 +148,10 @@ impl AdminHandle {
     async fn send(&self, request: Request) -> Result<Answer, AdminError> {
         let (answer, answered) = oneshot::channel();
         let is_about_bridge = Bridges::are_meant_by(&request);
+        let request = match &self.principal {
+            Some(principal) => Request::As { principal: principal.to_string(), request: Box::new(request) },
+            None => request,
+        };
         self.sender.send((Box::new(request), answer)).await.map_err(|_| AdminError::Stopped)?;
         // Here, because the operator may not wait for the answer. The reactor's question comes behind this request.
         if is_about_bridge {
@@ -176,8 +206,11 @@ impl Change<'_> {
     /// The same for those who read the response themselves.
     pub(crate) async fn request(self, request: Request) -> Result<Response, AdminError> {
         let answered = self.handle.send(request).await?;
+        let visible = &self.handle.visible;
         drop(self);
-        answer(answered).await
+        let mut response = answer(answered).await?;
+        visible.filter(&mut response)?;
+        Ok(response)
     }
 
     /// The configuration file as it was read last.

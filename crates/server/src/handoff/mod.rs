@@ -4,6 +4,7 @@
 pub(crate) mod admin;
 pub(crate) mod bridges;
 pub(crate) mod mailbox;
+pub(crate) mod visible;
 
 use mailbox::{Brake, EffectSender};
 use postroad_engine::{Command, ConnId, Loaded};

@@ -36,6 +36,7 @@ impl Said {
             other => format!("{name} = {other}"),
         });
         let text = members.collect::<Vec<_>>().join(", ");
+        let text = postroad_model::url::mask_urls(&text);
         let short: String = text.chars().take(SAID).collect();
         let end = if short.len() < text.len() { "…" } else { "" };
         if !text.is_empty() {
@@ -110,8 +111,10 @@ impl<S: Send + Sync> FromRequestParts<S> for NoParams {
 impl FromRequestParts<super::App> for super::App {
     type Rejection = std::convert::Infallible;
 
-    async fn from_request_parts(_: &mut Parts, app: &Self) -> Result<Self, Self::Rejection> {
-        Ok(app.clone())
+    async fn from_request_parts(parts: &mut Parts, app: &Self) -> Result<Self, Self::Rejection> {
+        // The route's gate has put the caller's handle there.
+        let admin = parts.extensions.get().unwrap_or(&app.admin).clone();
+        Ok(Self { admin, info: Arc::clone(&app.info) })
     }
 }
 

@@ -5,6 +5,7 @@ use super::answers::Large;
 use super::body::{Names, NoParams, Params};
 use super::errors::{ApiError, ApiResult};
 use super::lists::ListParams;
+use crate::handoff::visible::Visible;
 use crate::stats::{StoreLine, Table};
 use axum::Json;
 use postroad_api::{History, Severity, StoreKind, StoreRow};
@@ -24,7 +25,7 @@ const fn word(kind: StoreKind) -> StoreKindName {
 }
 
 /// The texts of the alarms, by the store that each is about.
-fn reasons(table: &Table) -> Reasons {
+fn reasons(table: &Table, visible: &Visible) -> Reasons {
     let mut reasons = Reasons::new();
     for alarm in table.alarms() {
         let (place, why) = match &*alarm.code {
@@ -37,7 +38,9 @@ fn reasons(table: &Table) -> Reasons {
             "MESSAGES_REFUSED" => (("channel", alarm.object.clone()), "refuses messages".to_owned()),
             "LINK_CUT" => (("queue", alarm.object.clone()), format!("link {} is cut", alarm.object)),
             "JOIN_WAITS" => {
-                let Some(join) = table.join(&alarm.object) else { continue };
+                let Some(join) = table.join(&alarm.object).filter(|join| visible.join(&join.view)) else {
+                    continue;
+                };
                 (("channel", join.view.settings.source.clone()), format!("join {} waits", alarm.object))
             }
             "CLIENT_STUCK" => {
@@ -108,9 +111,10 @@ fn row(
 /// Both kinds in one list.
 pub(super) async fn list(app: App, Params(params): Params<ListParams>) -> ApiResult<Large> {
     let table = app.info.statistics.table();
-    let (reasons, lags) = (reasons(&table), lags(&table));
+    let (reasons, lags) = (reasons(&table, &app.admin.visible), lags(&table));
     let lines =
         table.stores().filter(|line| params.store.as_ref().is_none_or(|name| *name == *line.count.name));
+    let lines = lines.filter(|line| app.admin.visible.store(line.count.kind, &line.count.name));
     params.page(lines.map(|line| row(&table, line, &reasons, &lags)), |row, members| {
         let samples = table.store(row.kind, &row.name).map(|line| line.stored.with(&line.delivered));
         members.insert("samples".into(), json!(samples));
@@ -129,7 +133,7 @@ pub(super) async fn show(
     }
     let table = app.info.statistics.table();
     let line = table.store(kind, &name).ok_or_else(|| unknown(&app, kind, &name))?;
-    let mut shown = json!(row(&table, line, &reasons(&table), &lags(&table)));
+    let mut shown = json!(row(&table, line, &reasons(&table, &app.admin.visible), &lags(&table)));
     shown["stored"] = json!(line.stored.samples());
     shown["delivered"] = json!(line.delivered.samples());
     Ok(Json(shown))

@@ -2,10 +2,11 @@
 
 use super::App;
 use super::body::Params;
-use super::errors::ApiResult;
+use super::errors::{ApiError, ApiResult};
 use super::paging;
 use axum::Json;
 use postroad_api::{DeadLetterView, Page, Selection, StoreKind, ask};
+use postroad_model::refusal::Code;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -73,16 +74,28 @@ fn filter(dead: &DeadLetterView) -> String {
 /// The causes, most letters first.
 pub(super) async fn causes(app: App, Params(params): Params<CauseParams>) -> ApiResult<Json<Value>> {
     let max = paging::limit(params.max, DEFAULT_MAX)?;
+    let visible = &app.admin.visible;
     let queue = match params.queue {
-        Some(queue) => queue,
+        Some(queue) if visible.queue(&queue) => queue,
+        Some(queue) => {
+            return Err(ApiError::coded(
+                Code::NotAuthorized,
+                &queue,
+                format!("queue '{queue}' needs the permission 'view'"),
+            ));
+        }
         None => app.admin.ask(ask::status()).await?.dead_letter_queue,
     };
     let mut causes: BTreeMap<String, Cause> = BTreeMap::new();
     let (mut letters, mut after) = (0, None);
-    loop {
-        let page = Page { after, limit: max - letters };
+    let mut scanned = 0;
+    // A team may have dead letters in its own queues, without a permission for the broker's.
+    while visible.queue(&queue) {
+        let page = Page { after, limit: max - scanned };
         let browse = ask::browse_store(StoreKind::Queue, queue.clone(), Selection::default(), page);
-        let (items, next) = app.admin.ask(browse).await?;
+        let (mut items, next) = app.admin.unrestricted().ask(browse).await?;
+        scanned += items.len();
+        items.retain(|event| event.dead_letter.as_ref().is_none_or(|dead| visible.address(&dead.dest)));
         letters += items.len();
         for event in items {
             // Messages that a client sent there itself have no dead-letter header.
@@ -110,7 +123,7 @@ pub(super) async fn causes(app: App, Params(params): Params<CauseParams>) -> Api
             }
         }
         after = next;
-        if after.is_none() || letters >= max {
+        if after.is_none() || scanned >= max {
             break;
         }
     }
@@ -119,7 +132,8 @@ pub(super) async fn causes(app: App, Params(params): Params<CauseParams>) -> Api
     let table = app.info.statistics.table();
     let others =
         table.stores().map(|store| &store.count).filter(|count| count.dead_letters && *count.name != queue);
-    let others: Vec<_> = others.map(|count| &count.name).take(OTHERS).collect();
+    let others: Vec<_> =
+        others.map(|count| &count.name).filter(|name| visible.queue(name)).take(OTHERS).collect();
     Ok(Json(
         json!({ "queue": queue, "others": others, "letters": letters, "more": after.is_some(), "items": causes }),
     ))

@@ -6,6 +6,7 @@ use super::body::{Names, NoParams, Params};
 use super::errors::{ApiError, ApiResult};
 use super::lists::ListParams;
 use crate::auth::login::Caller;
+use crate::handoff::visible::Visible;
 use crate::stats::{ClientLine, Table};
 use axum::{Extension, Json};
 use postroad_api::{Alarm, ClientRow, EndCount, ask};
@@ -19,16 +20,17 @@ fn alarms(table: &Table) -> BTreeMap<&str, &Alarm> {
     of_clients.map(|alarm| (alarm.object.as_str(), alarm)).collect()
 }
 
-fn row(table: &Table, alarms: &BTreeMap<&str, &Alarm>, line: &ClientLine) -> ClientRow {
+fn row(table: &Table, alarms: &BTreeMap<&str, &Alarm>, line: &ClientLine, visible: &Visible) -> ClientRow {
     let number = line.count.number.to_string();
-    let alarm = alarms.get(number.as_str());
+    let alarm = alarms.get(number.as_str()).filter(|_| line.count.ends.iter().all(|end| visible.end(end)));
+    let ends = ends(line, visible);
     ClientRow {
         name: line.name().to_owned(),
         user: line.count.user.clone(),
         address: line.count.address.clone(),
         protocol: line.count.protocol.to_owned(),
         since: line.since,
-        does: what_it_does(&line.count.ends, line.count.ends_total),
+        does: what_it_does(&ends, if visible.is_all() { line.count.ends_total } else { ends.len() }),
         rate: line.messages.rate(),
         holds: line.count.held,
         held_ms: line.longest_held().map_or(0, |(since, _)| table.at().saturating_sub(since)),
@@ -65,21 +67,34 @@ fn what_it_does(ends: &[EndCount], total: usize) -> String {
     parts.join(", ")
 }
 
+fn ends(line: &ClientLine, visible: &Visible) -> Vec<EndCount> {
+    line.count.ends.iter().filter(|end| visible.end(end)).cloned().collect()
+}
+
+/// A client is visible through its producers and consumers. One without any belongs to the broker.
+pub(super) fn is_visible(line: &ClientLine, visible: &Visible) -> bool {
+    line.count.ends.iter().any(|end| visible.end(end)) || (line.count.ends.is_empty() && visible.broker())
+}
+
 /// Whether a client has to do with a queue or channel.
-fn uses(line: &ClientLine, store: &str) -> bool {
-    line.count.ends.iter().any(|end| end.store.as_deref() == Some(store))
+fn uses(line: &ClientLine, store: &str, visible: &Visible) -> bool {
+    line.count.ends.iter().any(|end| end.store.as_deref() == Some(store) && visible.end(end))
 }
 
 /// Clients with their present rates, from the table of statistics.
 pub(super) async fn list(app: App, Params(params): Params<ListParams>) -> ApiResult<Large> {
     let table = app.info.statistics.table();
-    let clients = table.clients().filter(|line| params.store.as_ref().is_none_or(|store| uses(line, store)));
+    let visible = &app.admin.visible;
+    let clients = table
+        .clients()
+        .filter(|line| is_visible(line, visible))
+        .filter(|line| params.store.as_ref().is_none_or(|store| uses(line, store, visible)));
     let alarms = alarms(&table);
-    let rows = clients.map(|line| row(&table, &alarms, line));
+    let rows = clients.map(|line| row(&table, &alarms, line, visible));
     params.page(rows, |row, members| {
         let line = row.id.parse().ok().and_then(|number| table.client(number));
         members.insert("samples".into(), json!(line.map(|line| line.messages.samples())));
-        members.insert("links".into(), json!(line.map(|line| &line.count.ends)));
+        members.insert("links".into(), json!(line.map(|line| ends(line, visible))));
     })
 }
 
@@ -109,10 +124,14 @@ fn number_of(table: &Table, client: &str) -> ApiResult<u64> {
 
 pub(super) async fn show(app: App, Names(meant): Names<String>, _: NoParams) -> ApiResult<Json<Value>> {
     let table = app.info.statistics.table();
-    let line = table.client(number_of(&table, &meant)?).ok_or_else(|| unknown(&meant))?;
-    let mut client = json!(row(&table, &alarms(&table), line));
+    let visible = &app.admin.visible;
+    let line = table
+        .client(number_of(&table, &meant)?)
+        .filter(|line| is_visible(line, visible))
+        .ok_or_else(|| unknown(&meant))?;
+    let mut client = json!(row(&table, &alarms(&table), line, visible));
     client["samples"] = json!(line.messages.samples());
-    client["links"] = json!(line.count.ends);
+    client["links"] = json!(ends(line, visible));
     Ok(Json(client))
 }
 

@@ -19,7 +19,12 @@ pub(super) async fn diff(app: App, _: NoParams) -> ApiResult<Json<Value>> {
             return Ok(Json(json!(ConfigDiff {
                 file: file.path(),
                 items: found,
-                refused: file.refused.clone()
+                refused: file
+                    .refused
+                    .iter()
+                    .filter(|it| app.admin.visible.named(it.thing.noun, &it.thing.name))
+                    .cloned()
+                    .collect()
             })));
         }
     }

@@ -4,6 +4,7 @@ use super::body::Params;
 use super::errors::ApiResult;
 use super::{App, ServerInfo};
 use crate::auth::login::Caller;
+use crate::handoff::visible::Visible;
 use crate::observe::{Histogram, Timings};
 use crate::stats::{BridgeLine, CODES, Details, LinkLine, Table};
 use axum::Extension;
@@ -170,10 +171,11 @@ pub(super) async fn metrics(
     Params(ScrapeParams { prefix }): Params<ScrapeParams>,
 ) -> ApiResult<Response> {
     if let Some(Extension(caller)) = &caller {
-        super::rights::require(&app, caller, Right::View, RightOn::Broker).await?;
+        super::rights::require(&app, caller, Right::View, RightOn::Any).await?;
     }
+    let visible = super::rights::visible(&app, caller.as_deref()).await?;
     let details = app.info.statistics.details(&app.admin).await?;
-    Ok(Page::asked_by(&headers).of(&app.info, &details, prefix).end())
+    Ok(Page::asked_by(&headers).of(&app.info, &details, prefix, &visible).end())
 }
 
 /// The page of a member that does not lead. It has no series of stores, so that a sum over all members counts each store once.
@@ -204,7 +206,9 @@ pub struct Metric {
 /// All metrics, for the manual.
 #[must_use]
 pub fn metric_list() -> Vec<Metric> {
-    Page::default().of(&ServerInfo::new(String::new()), &Details::default(), String::new()).metrics
+    Page::default()
+        .of(&ServerInfo::new(String::new()), &Details::default(), String::new(), &Visible::default())
+        .metrics
 }
 
 impl Page {
@@ -216,19 +220,28 @@ impl Page {
         }
     }
 
-    fn of(self, info: &ServerInfo, details: &Details, prefix: String) -> Self {
+    fn of(self, info: &ServerInfo, details: &Details, prefix: String, visible: &Visible) -> Self {
         let (table, mut choice) = (info.statistics.table(), Choice { prefix, omitted: 0 });
-        let stores =
-            &choice.among(table.stores().map(|line| &line.count), |store| (&store.name, store.depth));
+        let stores = &choice.among(
+            table.stores().map(|line| &line.count).filter(|it| visible.store(it.kind, &it.name)),
+            |store| (&store.name, store.depth),
+        );
         let joins = &choice
-            .among(table.joins().map(|line| &line.view), |join| (&join.settings.source, join.lag_events));
+            .among(table.joins().map(|line| &line.view).filter(|it| visible.join(it)), |join| {
+                (&join.settings.source, join.lag_events)
+            });
         // Clients with random ids would leave new series with each connection.
         let lasting =
             details.objects.iter().filter(|object| object.settings.persistent || object.owner == "native");
-        let objects = &choice.among(lasting, |object| (&object.channel, object.backlog));
-        let interest = &choice.among(details.interest.iter(), |(channel, to)| (channel, to.waiting));
+        let objects = &choice.among(lasting.filter(|it| visible.channel(&it.channel)), |object| {
+            (&object.channel, object.backlog)
+        });
+        let interest = &choice
+            .among(details.interest.iter().filter(|it| visible.channel(&it.0)), |(channel, to)| {
+                (channel, to.waiting)
+            });
         let Timings { turn, sync, request, spans_dropped, threads } = &*info.statistics.timings;
-        let mut page = self;
+        let mut page = Self { only_destinations: !visible.broker(), ..self };
         page.process(&Process {
             name: &info.name,
             started: info.started,
@@ -296,6 +309,8 @@ struct Page {
     metrics: Vec<Metric>,
     /// It has the older format, which knows fewer types and names each family as its samples.
     is_plain: bool,
+    /// The caller may view some destinations, but not the broker.
+    only_destinations: bool,
 }
 
 impl Page {
@@ -421,6 +436,12 @@ impl Page {
     }
 
     fn sample(&mut self, name: &str, labels: &[(&str, &str)], value: impl Display) {
+        if self.only_destinations
+            && name != "omitted"
+            && !labels.iter().any(|(label, _)| matches!(*label, "name" | "channel" | "join"))
+        {
+            return;
+        }
         let _ = write!(self.text, "postroad_{name}");
         for (at, (label, text)) in labels.iter().enumerate() {
             let open = if at == 0 { '{' } else { ',' };

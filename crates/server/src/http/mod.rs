@@ -22,11 +22,13 @@ mod deleted;
 mod drain;
 mod errors;
 mod events;
+mod gate;
 mod grants;
 mod guard;
 mod interest;
 mod invitations;
 mod joins;
+mod limited_overview;
 mod lists;
 mod members;
 mod metrics;
@@ -160,6 +162,13 @@ impl ServerInfo {
 struct App {
     admin: AdminHandle,
     info: Arc<ServerInfo>,
+}
+
+impl App {
+    /// The same with [`AdminHandle::unrestricted`].
+    fn unrestricted(&self) -> Self {
+        Self { admin: self.admin.unrestricted(), info: Arc::clone(&self.info) }
+    }
 }
 
 /// All routes over one engine.

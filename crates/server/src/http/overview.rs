@@ -5,9 +5,9 @@
 
 use super::body::{NoParams, Params};
 use super::errors::{ApiError, ApiResult};
-use super::paging;
 use super::remote;
 use super::{App, ServerInfo};
+use super::{limited_overview, paging};
 use crate::stats::{PERIOD, Situation, headline};
 use axum::Json;
 use postroad_api::{
@@ -26,7 +26,7 @@ use tokio::time::{Instant, timeout};
 /// How long another broker may take for its overview.
 const WITHIN: Duration = Duration::from_secs(2);
 /// Alarms of one broker that others are told.
-const MAX_ALARMS: usize = 50;
+pub(super) const MAX_ALARMS: usize = 50;
 /// Notices of one broker that others are told.
 const MAX_CHANGES: usize = 8;
 
@@ -93,7 +93,7 @@ fn at(notice: &Notice, broker: &str) -> Notice {
 }
 
 pub(super) async fn overview(app: App, _: NoParams) -> ApiResult<Json<Overview>> {
-    Ok(Json(own(&app.info)))
+    Ok(Json(limited_overview::limit(&app, own(&app.info))))
 }
 
 #[derive(Debug, Default, Deserialize, JsonSchema)]
@@ -109,7 +109,12 @@ pub(super) async fn activity(
 ) -> ApiResult<Json<Value>> {
     let limit = paging::limit(limit, 100)?;
     let table = app.info.statistics.table();
-    let items: Vec<Notice> = table.notices().take(limit).map(|notice| at(notice, &app.info.name)).collect();
+    let items: Vec<Notice> = table
+        .notices()
+        .filter(|it| app.admin.visible.notice_by(&it.by))
+        .take(limit)
+        .map(|notice| at(notice, &app.info.name))
+        .collect();
     Ok(Json(json!({ "items": items })))
 }
 
@@ -123,9 +128,22 @@ pub(crate) struct Network {
 
 /// The whole network. All who look share one round of questions.
 pub(super) async fn network(app: App, _: NoParams) -> ApiResult<Json<NetworkOverview>> {
+    if !app.admin.visible.is_all() {
+        // Other brokers do not know the caller's permissions.
+        let overview = limited_overview::limit(&app, own(&app.info));
+        let now = app.info.statistics.now();
+        let own = BrokerOverview {
+            answers: true,
+            answered: now,
+            hops: Some(0),
+            overview: Overview { links: Vec::new(), ..overview },
+            ..BrokerOverview::default()
+        };
+        return Ok(Json(merged(&app.info.name, &BTreeMap::from([(app.info.name.clone(), own)]), &[], now)));
+    }
     let mut network = app.info.network.lock().await;
     if network.asked.is_none_or(|asked| asked.elapsed() >= PERIOD / 2) {
-        network.refresh(&app).await?;
+        network.refresh(&app.unrestricted()).await?;
     }
     Ok(Json(network.latest.clone()))
 }

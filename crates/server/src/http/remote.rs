@@ -70,6 +70,12 @@ pub(super) async fn ask(app: App, request: HttpRequest) -> ApiResult<HttpRespons
             rights::require(&app, caller, right, RightOn::Broker).await?;
             // An entry may deny it for the store that the path names.
             rights::check(&app, caller, right, subject, route).await?;
+            let is_named = matches!(subject.in_path(route), RightOn::Queue(_) | RightOn::Topic(_));
+            let is_filtered = (!is_named && route != "rights") || subject == rights::Subject::Topic;
+            if is_filtered && !app.admin.visible.is_all() {
+                let text = "another broker cannot leave out the names that are denied to you: log in there, or name one queue or channel";
+                return Err(Refusal::new(Code::NotAuthorized, broker, text).into());
+            }
         }
     }
     let user = request.extensions().get::<Caller>().map_or("operator", |caller| &caller.user);

@@ -5,10 +5,10 @@ use super::body::Params;
 use super::errors::{ApiError, ApiResult};
 use super::remote::FromAfar;
 use crate::auth::login::Caller;
+use crate::handoff::visible::Visible;
 use axum::body::{Body, to_bytes};
-use axum::extract::Request as HttpRequest;
-use axum::http::{StatusCode, header};
-use axum::response::Response as HttpResponse;
+use axum::http::header;
+use axum::response::{IntoResponse, Response as HttpResponse};
 use axum::{Extension, Json};
 use postroad_api::{RightOn, RightView, Rights, ask};
 use postroad_model::definition::Right;
@@ -16,38 +16,43 @@ use postroad_model::name::normalise_channel_name;
 use postroad_model::percent::percent_decoded;
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::suggest::without_suggestion;
+use postroad_model::url::mask_urls;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::Value;
-use std::time::Duration;
 
-/// Bytes of a refusal at most.
-const MAX_REFUSAL: usize = 64 << 10;
-/// Bytes of settings at most, and how long they may take to arrive.
-const MAX_SETTINGS: usize = 1 << 20;
-const SETTINGS_TIME: Duration = Duration::from_secs(30);
-
-/// The thing that a route is about. Its name is the second part of the path; a list has none, and is about the broker.
+/// The resource of a route. The gate checks it before the request is read; the engine then checks all that the request touches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Subject {
     Broker,
+    /// A filtered list, or a request whose body or query names the resource. The gate asks for the right on any resource.
+    Any,
+    /// As `Any`, and `send` is enough.
+    Message,
+    /// The second part of the path is its name. Without one, as `Any`.
     Queue,
     Channel,
     Topic,
-    /// A client's subscription may reach any topic. So it needs the right for the broker, and for the channel.
+    /// The path has the kind, and then the name.
+    Store,
+    /// A client's subscription, under its channel or filter.
     Subscription,
 }
 
 impl Subject {
-    fn in_path(self, path: &str) -> RightOn {
-        let name = path.split('/').nth(1).map(percent_decoded).unwrap_or_default();
+    pub(super) fn in_path(self, path: &str) -> RightOn {
+        let part = |at| path.split('/').nth(at).map(percent_decoded).unwrap_or_default();
+        let name = part(1);
         match self {
-            _ if name.is_empty() => RightOn::Broker,
+            Self::Broker => RightOn::Broker,
+            Self::Any | Self::Message => RightOn::Any,
+            _ if name.is_empty() => RightOn::Any,
             Self::Queue => RightOn::Queue(name),
+            Self::Store if name == "queue" => RightOn::Queue(part(2)),
+            Self::Store => RightOn::Topic(normalise_channel_name(&part(2))),
             Self::Channel | Self::Subscription => RightOn::Topic(normalise_channel_name(&name)),
-            // Filters reach topics of others, too.
-            Self::Topic if !name.split('/').any(|level| matches!(level, "+" | "#")) => RightOn::Topic(name),
-            Self::Topic | Self::Broker => RightOn::Broker,
+            Self::Topic if name.split('/').any(|level| matches!(level, "+" | "#")) => RightOn::Any,
+            Self::Topic => RightOn::Topic(name),
         }
     }
 }
@@ -60,8 +65,8 @@ pub(super) async fn check(
     subject: Subject,
     path: &str,
 ) -> ApiResult<()> {
-    if subject == Subject::Subscription {
-        require(app, caller, right, RightOn::Broker).await?;
+    if subject == Subject::Message && allows(app, caller, Right::Send, RightOn::Any).await? {
+        return Ok(());
     }
     // Filters and sessions may hold topics that are denied to the caller.
     let is_wide = matches!(subject.in_path(path), RightOn::Topic(name) if name.contains(['+', '#', '$']));
@@ -72,44 +77,18 @@ pub(super) async fn check(
     require(app, caller, right, subject.in_path(path)).await
 }
 
-/// Refuses settings of a queue or channel that lead its messages to a place where the caller may not send.
-pub(super) async fn check_outlets(
-    app: &App,
-    caller: Option<&Caller>,
-    subject: Subject,
-    request: HttpRequest,
-) -> ApiResult<HttpRequest> {
-    let Some(caller) = caller.filter(|_| subject != Subject::Broker) else {
-        return Ok(request);
-    };
-    // A manager of the whole broker can give that right anyway.
-    if ask(app, caller.user.clone(), Right::Manage, RightOn::Broker).await?.allowed {
-        return Ok(request);
-    }
-    let (parts, body) = request.into_parts();
-    let body =
-        tokio::time::timeout(SETTINGS_TIME, to_bytes(body, MAX_SETTINGS)).await.ok().and_then(Result::ok);
-    let body =
-        body.ok_or_else(|| ApiError::bad_value("request", "body", "it is too large, or did not arrive"))?;
-    // The handler refuses a body that is no JSON.
-    let outlets = outlets(&serde_json::from_slice(&body).unwrap_or_default());
-    for on in outlets {
-        require(app, caller, Right::Send, on).await?;
-    }
-    Ok(HttpRequest::from_parts(parts, Body::from(body)))
+/// The names that the caller may view.
+pub(super) async fn visible(app: &App, caller: Option<&Caller>) -> ApiResult<Visible> {
+    let Some(caller) = caller else { return Ok(Visible::default()) };
+    Ok(Visible(app.admin.unrestricted().ask(ask::visibility(caller.principal().to_owned())).await?))
 }
 
-/// The places to which settings lead messages.
-fn outlets(settings: &Value) -> Vec<RightOn> {
-    let outlet = |key| {
-        let name = settings[key].as_str().filter(|name| !name.is_empty())?.to_owned();
-        Some(if key == "dead_letter_queue" { RightOn::Queue(name) } else { RightOn::Address(name) })
-    };
-    ["dead_event_store", "expiry_queue", "dead_letter_queue"].into_iter().filter_map(outlet).collect()
+pub(super) async fn allows(app: &App, caller: &Caller, right: Right, on: RightOn) -> ApiResult<bool> {
+    Ok(ask(app, caller.principal().to_owned(), right, on).await?.allowed)
 }
 
 pub(super) async fn require(app: &App, caller: &Caller, right: Right, on: RightOn) -> ApiResult<()> {
-    let view = ask(app, caller.user.clone(), right, on).await?;
+    let view = ask(app, caller.principal().to_owned(), right, on).await?;
     if view.allowed {
         return Ok(());
     }
@@ -123,25 +102,61 @@ async fn ask(app: &App, user: String, right: Right, on: RightOn) -> ApiResult<Ri
     Ok(app.admin.ask(ask::explain_right(user, right, on)).await?)
 }
 
-/// A refusal that suggests a name does so only to those who may look at everything: it may be one that the caller has no right to see.
-pub(super) async fn without_names(
-    app: &App,
-    caller: Option<&Caller>,
-    response: HttpResponse,
-) -> HttpResponse {
-    let Some(caller) = caller.filter(|_| response.status() == StatusCode::NOT_FOUND) else { return response };
-    let sees_all = ask(app, caller.user.clone(), Right::View, RightOn::Broker).await;
-    if sees_all.is_ok_and(|view| view.allowed) {
-        return response;
+/// What is taken out of the texts of a response.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Redaction {
+    /// "Did you mean" may name something that the caller may not view.
+    pub(super) suggestions: bool,
+    /// The URL of a link or bridge may hold a token. Only managers of the broker get it.
+    pub(super) urls: bool,
+}
+
+impl Redaction {
+    /// Whether the responses of a path can hold such URLs.
+    pub(super) fn has_urls(path: &str) -> bool {
+        matches!(
+            noun_of(path),
+            "links" | "bridges" | "config" | "overview" | "network" | "activity" | "explain"
+        )
     }
-    let (mut parts, body) = response.into_parts();
-    let refusal = to_bytes(body, MAX_REFUSAL).await.ok().and_then(|body| serde_json::from_slice(&body).ok());
-    let mut refusal: Value = refusal.unwrap_or_default();
-    if let Some(text) = refusal.get("message").and_then(Value::as_str) {
-        refusal["message"] = without_suggestion(text).into();
+
+    pub(super) async fn apply(mut self, path: &str, response: HttpResponse) -> HttpResponse {
+        // Other responses may hold messages, which stay as they are.
+        self.suggestions &=
+            !response.status().is_success() || matches!(noun_of(path), "explain" | "dead-letters");
+        if !self.suggestions && !self.urls {
+            return response;
+        }
+        let (mut parts, body) = response.into_parts();
+        let Ok(bytes) = to_bytes(body, usize::MAX).await else { return ApiError::internal().into_response() };
+        let Ok(mut value) = serde_json::from_slice(&bytes) else {
+            return HttpResponse::from_parts(parts, Body::from(bytes));
+        };
+        self.rewrite(&mut value);
+        parts.headers.remove(header::CONTENT_LENGTH);
+        HttpResponse::from_parts(parts, Body::from(value.to_string()))
     }
-    parts.headers.remove(header::CONTENT_LENGTH);
-    HttpResponse::from_parts(parts, Body::from(refusal.to_string()))
+
+    fn rewrite(self, value: &mut Value) {
+        match value {
+            Value::Array(items) => items.iter_mut().for_each(|item| self.rewrite(item)),
+            Value::Object(members) => members.values_mut().for_each(|member| self.rewrite(member)),
+            Value::String(text) => {
+                if self.suggestions {
+                    *text = without_suggestion(text);
+                }
+                if self.urls {
+                    *text = mask_urls(text).into_owned();
+                }
+            }
+            _ => {}
+        }
+    }
+}
+
+/// The first part of a path, also of one that is passed to another broker.
+fn noun_of(path: &str) -> &str {
+    path.split('/').nth(if path.starts_with("at/") { 2 } else { 0 }).unwrap_or_default()
 }
 
 /// `?user=&on=&right=`.
@@ -157,12 +172,16 @@ pub(super) struct RightParams {
 /// Whether a user has a right, and which entry decides.
 pub(super) async fn explain(
     app: App,
+    caller: Option<Extension<Caller>>,
     Params(RightParams { user, on, right }): Params<RightParams>,
 ) -> ApiResult<Json<Value>> {
     let Some(right) = Right::parse(&right) else {
         let text = "write one of: send, receive, browse, manage, view, connect, link";
         return Err(ApiError::bad_value("query", "right", text));
     };
+    // Callers who ask about themselves mean their present credentials.
+    let user =
+        caller.filter(|caller| caller.user == user).map_or(user, |caller| caller.principal().to_owned());
     let on = if on == "." { RightOn::Broker } else { RightOn::Address(on) };
     Ok(Json(serde_json::to_value(ask(&app, user, right, on).await?).unwrap_or_default()))
 }
@@ -183,14 +202,15 @@ pub(super) async fn own(
     from_afar: Option<Extension<FromAfar>>,
     Params(OwnParams { queue, topic }): Params<OwnParams>,
 ) -> ApiResult<Json<Rights>> {
-    let Some(Extension(Caller { user, .. })) = caller else {
+    let Some(Extension(caller)) = caller else {
         let manage = from_afar.is_none_or(|from_afar| from_afar.may_manage);
-        return Ok(Json(Rights { manage, browse: manage || app.info.logins.watch().is_none() }));
+        return Ok(Json(Rights { view: true, manage, browse: manage || app.info.logins.watch().is_none() }));
     };
     let topic = topic.map(|name| RightOn::Topic(normalise_channel_name(&name)));
     let on = queue.map(RightOn::Queue).or(topic).unwrap_or(RightOn::Broker);
-    let browse = ask(&app, user.clone(), Right::Browse, on.clone()).await?.allowed;
-    Ok(Json(Rights { browse, manage: ask(&app, user, Right::Manage, on).await?.allowed }))
+    let browse = allows(&app, &caller, Right::Browse, on.clone()).await?;
+    let view = allows(&app, &caller, Right::View, on.clone()).await?;
+    Ok(Json(Rights { view, browse, manage: allows(&app, &caller, Right::Manage, on).await? }))
 }
 
 #[cfg(test)]
@@ -209,11 +229,11 @@ mod tests {
         let queue = |name: &str| RightOn::Queue(name.to_owned());
         for (subject, path, on) in [
             (Subject::Queue, "queues/a%2Fb/purge", queue("a/b")),
-            (Subject::Queue, "queues", RightOn::Broker),
+            (Subject::Queue, "queues", RightOn::Any),
             (Subject::Channel, "channels/%2Feur%2F%2Frates", RightOn::Topic("eur/rates".into())),
             (Subject::Broker, "links/munich", RightOn::Broker),
             (Subject::Topic, "topic-strings/a%2Fb/retained", RightOn::Topic("a/b".into())),
-            (Subject::Topic, "topic-strings/a%2Fb%2F%23/retained", RightOn::Broker),
+            (Subject::Topic, "topic-strings/a%2Fb%2F%23/retained", RightOn::Any),
         ] {
             assert_eq!(subject.in_path(path), on, "{path}");
         }

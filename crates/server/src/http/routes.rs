@@ -2,29 +2,22 @@
 //! every change that it lets through is logged and noted with who made it.
 
 use super::App;
-use super::body::{Noted, Said};
-use super::errors::ApiError;
-use super::remote::FromAfar;
+use super::gate::{Gate, permit};
 use super::rights::Subject;
 use super::{
     AdminHandle, ServerInfo, backups, bridges, busy, causes, clients, configuration, dead_letters,
     definitions, deleted, interest, invitations, joins, members, named_objects, network, overview, remote,
     rights, scheduled, send, session, status, stores, streams, topics, trace, transactions, users,
 };
-use crate::auth::login::Caller;
 use axum::Json;
 use axum::Router;
-use axum::extract::rejection::RawPathParamsRejection;
-use axum::extract::{RawPathParams, Request, State};
-use axum::middleware::{Next, from_fn, from_fn_with_state};
-use axum::response::{IntoResponse, Response};
+use axum::middleware::{from_fn, from_fn_with_state};
 use axum::routing::{MethodRouter, delete, get, patch, post, put};
-use postroad_api::{Notice, Severity, StoreKind};
+use postroad_api::StoreKind;
 use postroad_model::definition::{
-    AliasSettings, AuthoritySettings, BrokerAliasSettings, LinkSettings, Plain, RemoteSettings, Right,
+    AliasSettings, AuthoritySettings, BrokerAliasSettings, LinkSettings, Noun, Plain, RemoteSettings, Right,
     StreamSettings, SubscriptionSettings, TemplateSettings, TopicSettings,
 };
-use postroad_model::refusal::{Code, Refusal};
 use serde_json::{Value, json};
 use std::sync::{Arc, LazyLock};
 
@@ -82,14 +75,17 @@ fn change(
 /// All routes below `/api/v1`.
 pub(super) fn table(app: &App) -> Vec<Route> {
     let mut routes = vec![
-        look("/overview", "This broker at one look", get(overview::overview)),
-        look("/network", "The whole network at one look", get(overview::network)),
-        look("/activity", "Recent events", get(overview::activity)),
+        look("/overview", "This broker at one look", get(overview::overview)).about(Subject::Any),
+        look("/network", "The whole network at one look", get(overview::network)).about(Subject::Any),
+        look("/activity", "Recent events", get(overview::activity)).about(Subject::Any),
         look("/status", "Identity and state of the broker", get(status::status)),
-        look("/rights", "The caller's rights for the broker, a queue or a topic", get(rights::own)),
-        look("/openapi.json", "This interface as an OpenAPI document", get(super::openapi::show)),
-        look("/clients", "Clients with what they send, take and hold", get(clients::list)),
-        look("/clients/{number}", "One client", get(clients::show)),
+        look("/rights", "The caller's rights for the broker, a queue or a topic", get(rights::own))
+            .about(Subject::Any),
+        look("/openapi.json", "This interface as an OpenAPI document", get(super::openapi::show))
+            .about(Subject::Any),
+        look("/clients", "Clients with what they send, take and hold", get(clients::list))
+            .about(Subject::Any),
+        look("/clients/{number}", "One client", get(clients::show)).about(Subject::Any),
         change(
             "DELETE",
             "/clients/{number}",
@@ -154,13 +150,14 @@ pub(super) fn table(app: &App) -> Vec<Route> {
 
 fn of_statistics() -> Vec<Route> {
     vec![
-        look("/stores", "Queues and channels with their present rates", get(busy::list)),
-        look("/stores/{kind}/{name}", "One queue or channel", get(busy::show)),
+        look("/stores", "Queues and channels with their present rates", get(busy::list)).about(Subject::Any),
+        look("/stores/{kind}/{name}", "One queue or channel", get(busy::show)).about(Subject::Store),
         look(
             "/stores/{kind}/{name}/history",
             "Rates and depth of a queue or channel over a day",
             get(busy::history),
-        ),
+        )
+        .about(Subject::Store),
         look("/history", "Rates and depth of the broker over a day", get(busy::whole_history)),
     ]
 }
@@ -168,16 +165,22 @@ fn of_statistics() -> Vec<Route> {
 /// Routes for the network of brokers, and the decisions in it.
 fn of_network() -> Vec<Route> {
     vec![
-        look("/explain", "The way of messages to an address, and the reason", get(network::explain)),
-        look("/explain/message", "The places of a message, and the reasons", get(trace::message)),
+        look("/explain", "The way of messages to an address, and the reason", get(network::explain))
+            .about(Subject::Any),
+        look("/explain/message", "The places of a message, and the reasons", get(trace::message))
+            .about(Subject::Any),
         look(
             "/explain/right",
             "Decision about a user's right, with the entry that decides",
             get(rights::explain),
-        ),
+        )
+        .about(Subject::Any),
         look("/network/topology", "Brokers, links, and the way to each", get(network::topology)).in_turns(),
-        look("/network/demand", "Consumers at other brokers, by queue", get(network::demand)).in_turns(),
-        look("/network/routes/{queue}", "Links that a queue's messages take", get(network::routes)),
+        look("/network/demand", "Consumers at other brokers, by queue", get(network::demand))
+            .about(Subject::Any)
+            .in_turns(),
+        look("/network/routes/{queue}", "Links that a queue's messages take", get(network::routes))
+            .about(Subject::Any),
         look(
             "/network/streams",
             "Streams of the network that mix, and where some are missing",
@@ -191,6 +194,7 @@ fn of_network() -> Vec<Route> {
         .in_turns(),
         change("POST", "/network/brokers/{name}/retire", "Retire broker {name}", post(network::retire)),
         look("/network/resting", "Messages that can't reach their consumers", get(network::resting))
+            .about(Subject::Any)
             .in_turns(),
     ]
 }
@@ -231,19 +235,22 @@ fn of_files() -> Vec<Route> {
             .needs(Right::Manage),
         change("DELETE", "/backups/{id}", "End backup {id}", delete(backups::end)),
         look("/deleted", "Deleted queues and channels that can be brought back", get(deleted::list))
+            .about(Subject::Any)
             .in_turns(),
         change(
             "POST",
             "/deleted/{number}/undelete",
             "Bring back deleted store {number}",
             post(deleted::undelete),
-        ),
+        )
+        .about(Subject::Any),
         change(
             "DELETE",
             "/deleted/{number}",
             "Remove deleted store {number} for good",
             delete(deleted::forget),
-        ),
+        )
+        .about(Subject::Any),
     ]
 }
 
@@ -279,12 +286,14 @@ fn of_bridges() -> [Route; 7] {
 /// Routes for the interest of neighbours' subscribers.
 fn of_interest() -> Vec<Route> {
     vec![
-        look("/interest", "Channels that go to neighbours with subscribers", get(interest::list)),
+        look("/interest", "Channels that go to neighbours with subscribers", get(interest::list))
+            .about(Subject::Any),
         look(
             "/interest/explain",
             "The reason why a channel crosses a link, or does not",
             get(interest::explain),
-        ),
+        )
+        .about(Subject::Any),
         look("/interest/watch", "The same list, and then its changes", get(interest::watch)),
         look("/channels/{name}/interest", "The same for one channel", get(interest::show))
             .about(Subject::Channel),
@@ -422,9 +431,9 @@ fn of_members() -> [Route; 5] {
 
 fn of_joins() -> [Route; 10] {
     [
-        look("/joins", "All joins", get(joins::list)).in_turns(),
+        look("/joins", "All joins", get(joins::list)).about(Subject::Any).in_turns(),
         change("POST", "/joins", "Create a join", post(joins::create)).with_dry_run(),
-        look("/joins/{name}", "One join", get(joins::show)),
+        look("/joins/{name}", "One join", get(joins::show)).about(Subject::Any),
         change("PUT", "/joins/{name}", "Define join {name}", put(joins::put)),
         change("PATCH", "/joins/{name}", "Change join {name}", patch(joins::alter)),
         change("DELETE", "/joins/{name}", "Delete join {name}", delete(joins::delete)),
@@ -436,7 +445,9 @@ fn of_joins() -> [Route; 10] {
             "Forward the waiting events of join {name}",
             post(joins::drain),
         ),
-        look("/named-objects", "The named objects of all channels", get(named_objects::list_all)).in_turns(),
+        look("/named-objects", "The named objects of all channels", get(named_objects::list_all))
+            .about(Subject::Any)
+            .in_turns(),
     ]
 }
 
@@ -511,43 +522,38 @@ fn of_named_objects() -> Vec<Route> {
 fn of_messages() -> Vec<Route> {
     let limit = axum::extract::DefaultBodyLimit::max(super::backlogs::MAX_BYTES);
     vec![
-        change("POST", "/messages", "Send a message", post(send::send)),
+        change("POST", "/messages", "Send a message", post(send::send)).about(Subject::Message),
         change(
             "POST",
             "/drain",
             "Store messages of an ActiveMQ broker",
             post(super::backlogs::drain).layer(limit),
         ),
-        look("/dead-letters", "Dead letters by their causes", get(causes::causes)).in_turns(),
+        look("/dead-letters", "Dead letters by their causes", get(causes::causes))
+            .about(Subject::Any)
+            .in_turns(),
         change(
             "POST",
             "/dead-letters",
             "Move messages, or send dead letters again",
             post(dead_letters::resend),
-        ),
+        )
+        .about(Subject::Any),
     ]
 }
 
 fn of_definitions<S: Plain + Send>(plural: &str) -> [Route; 5] {
     let (all, one, noun) = (format!("/{plural}"), format!("/{plural}/{{name}}"), S::NOUN.as_str());
+    let is_destination =
+        matches!(S::NOUN, Noun::Alias | Noun::Remote | Noun::Template | Noun::Topic | Noun::Subscription);
+    let subject = if is_destination { Subject::Any } else { Subject::Broker };
     [
-        look(all, format!("All {plural}"), get(definitions::list::<S>)),
-        look(one.clone(), format!("One {noun}"), get(definitions::show::<S>)),
+        look(all, format!("All {plural}"), get(definitions::list::<S>)).about(subject),
+        look(one.clone(), format!("One {noun}"), get(definitions::show::<S>)).about(subject),
         change("PUT", one.clone(), format!("Define {noun} {{name}}"), put(definitions::put::<S>)),
         change("PATCH", one.clone(), format!("Change {noun} {{name}}"), patch(definitions::alter::<S>)),
         change("DELETE", one, format!("Delete {noun} {{name}}"), delete(definitions::delete::<S>)),
     ]
-}
-
-/// The facts that the layer of a route has.
-#[derive(Clone)]
-struct Gate {
-    app: App,
-    right: Right,
-    subject: Subject,
-    does: Arc<str>,
-    has_dry_run: bool,
-    takes_turns: bool,
 }
 
 /// The router of the whole table.
@@ -564,82 +570,6 @@ pub(super) fn router(app: &App) -> Router {
     let listed = Value::Array(listed);
     router
         .route("/api/v1", get(move || async move { Json(json!({ "items": listed })) }))
+        .route("/api/v1/session/password", put(users::change_own_password).with_state(app.clone()))
         .route("/api/v1/session", get(session::show).delete(session::log_out).with_state(app.clone()))
-}
-
-/// Lets a request through whose caller has the right, and notes what he changed.
-async fn permit(
-    State(gate): State<Gate>,
-    names: Result<RawPathParams, RawPathParamsRejection>,
-    request: Request,
-    next: Next,
-) -> Response {
-    let Gate { app, right, subject, does, has_dry_run, takes_turns } = gate;
-    let from_afar = request.extensions().get::<FromAfar>().cloned();
-    let caller = request.extensions().get::<Caller>().cloned();
-    let path = request.uri().path().trim_start_matches("/api/v1/").to_owned();
-    if let Some(caller) = &caller
-        && let Err(error) = rights::check(&app, caller, right, subject, &path).await
-    {
-        return error.into_response();
-    }
-    let may_only_look = from_afar.as_ref().is_some_and(|from_afar| !from_afar.may_manage);
-    if may_only_look && right == Right::Browse && app.info.logins.watch().is_some() {
-        let text =
-            "operators of other brokers may not read messages here: set 'operators' of the link to manage";
-        return ApiError::from(Refusal::new(Code::NotAuthorized, "request", text)).into_response();
-    }
-    if right != Right::Manage {
-        let turn = if takes_turns { Some(app.info.answers.turn().await) } else { None };
-        if let Some(Err(error)) = turn {
-            return error.into_response();
-        }
-        return rights::without_names(&app, caller.as_ref(), next.run(request).await).await;
-    }
-    if may_only_look {
-        let text =
-            "operators of other brokers may only look at this one: set 'operators' of the link to manage";
-        return ApiError::from(Refusal::new(Code::NotAuthorized, "request", text)).into_response();
-    }
-    let is_dry =
-        request.uri().query().is_some_and(|query| query.split('&').any(|part| part == "dry_run=true"));
-    if is_dry && !has_dry_run {
-        return ApiError::bad_value("query", "dry_run", "this request has no dry run").into_response();
-    }
-    let mut request = match rights::check_outlets(&app, caller.as_ref(), subject, request).await {
-        Ok(request) => request,
-        Err(error) => return error.into_response(),
-    };
-    if is_dry || request.method() == axum::http::Method::GET {
-        return rights::without_names(&app, caller.as_ref(), next.run(request).await).await;
-    }
-    let by = from_afar.map(|from_afar| from_afar.user).or_else(|| Some(caller.as_ref()?.user.clone()));
-    let said = Said::default();
-    request.extensions_mut().insert(said.clone());
-    let mut text = does.to_string();
-    // The handler refuses names that are no text.
-    for (name, value) in names.iter().flat_map(RawPathParams::iter) {
-        text = text.replace(&format!("{{{name}}}"), value);
-    }
-    // A task of its own: a caller who hangs up must not leave a change half made, or without its notice.
-    let changed = tokio::spawn(async move {
-        let response = next.run(request).await;
-        if response.status().is_success() {
-            let noted = response.extensions().get::<Noted>().map(|Noted(text)| text.as_str());
-            if let Some(said) = noted.or_else(|| said.get()) {
-                text = format!("{text}: {said}");
-            }
-            note_change(&app, by, caller.as_ref(), text);
-        }
-        rights::without_names(&app, caller.as_ref(), response).await
-    });
-    changed.await.unwrap_or_else(|_| ApiError::internal().into_response())
-}
-
-fn note_change(app: &App, by: Option<String>, caller: Option<&Caller>, text: String) {
-    let by = by.unwrap_or_else(|| "an operator".to_owned());
-    let peer = caller.map(|caller| caller.via.peer.to_string()).unwrap_or_default();
-    tracing::info!(user = by, peer, change = text, "an operator changed something");
-    let (time, code, severity) = (app.info.statistics.now(), "CHANGED".into(), Severity::Info);
-    app.info.statistics.table().note(Notice { time, code, severity, by, text, ..Notice::default() });
 }

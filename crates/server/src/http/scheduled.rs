@@ -7,7 +7,6 @@ use super::paging;
 use super::shapes;
 use super::stores::Stores;
 use axum::Json;
-use axum::extract::State;
 use postroad_api::{Page, ScheduledView, ask};
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -26,7 +25,7 @@ pub(super) struct ListParams {
 
 /// A page of them, in the order in which their time comes. The engine is asked for a piece at a time.
 pub(super) async fn list(
-    State(stores): State<Stores>,
+    stores: Stores,
     Names(name): Names<String>,
     Params(params): Params<ListParams>,
 ) -> ApiResult<Large> {
@@ -50,7 +49,7 @@ pub(super) async fn list(
 
 /// Cancels one.
 pub(super) async fn cancel(
-    State(stores): State<Stores>,
+    stores: Stores,
     Names((name, number)): Names<(String, u64)>,
     _: NoParams,
 ) -> ApiResult<Json<Value>> {

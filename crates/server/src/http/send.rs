@@ -60,7 +60,7 @@ pub(super) async fn send(
     let message = Bytes::from(encoded(sent, properties, app.info.compatibility)?);
     let read = Incoming::parse_owned(&message)?;
     let unheeded: Vec<_> = ineffective::of_message(&read.message, read.priority).collect();
-    let user = caller.map(|Extension(caller)| caller.user);
+    let user = caller.map(|Extension(caller)| caller.principal().to_owned());
     app.admin.ask(ask::send(address.clone(), message, user)).await?;
     let mut answer = json!({ "to": address });
     if !unheeded.is_empty() {

@@ -10,7 +10,8 @@ use super::settings::{drop_name, merge, settings};
 use super::shapes;
 use crate::handoff::admin::Change;
 use axum::Json;
-use axum::extract::State;
+use axum::extract::FromRequestParts;
+use axum::http::request::Parts;
 use axum::response::Response as HttpResponse;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -26,16 +27,20 @@ pub(super) struct Stores {
     pub(super) kind: StoreKind,
 }
 
-pub(super) async fn list(State(stores): State<Stores>, Params(page): Params<PageParams>) -> ApiResult<Large> {
+impl FromRequestParts<Self> for Stores {
+    type Rejection = std::convert::Infallible;
+
+    async fn from_request_parts(parts: &mut Parts, stores: &Self) -> Result<Self, Self::Rejection> {
+        Ok(Self { app: App::from_request_parts(parts, &stores.app).await?, kind: stores.kind })
+    }
+}
+
+pub(super) async fn list(stores: Stores, Params(page): Params<PageParams>) -> ApiResult<Large> {
     let request = |after, limit| ask::list_stores(stores.kind, after, limit);
     page.in_pieces(&stores.app, request, |store| store.name.clone(), shapes::store).await
 }
 
-pub(super) async fn show(
-    State(stores): State<Stores>,
-    Names(name): Names<String>,
-    _: NoParams,
-) -> ApiResult<Json<Value>> {
+pub(super) async fn show(stores: Stores, Names(name): Names<String>, _: NoParams) -> ApiResult<Json<Value>> {
     let mut view = stores.app.admin.ask(ask::show_store(stores.kind, name)).await?;
     stores.app.admin.file().place(&mut view.differs);
     Ok(Json(shapes::store(&view)))
@@ -50,7 +55,7 @@ pub(super) struct PutParams {
 
 /// Creates, or replaces all settings: those that the body leaves out take their defaults.
 pub(super) async fn put(
-    State(stores): State<Stores>,
+    stores: Stores,
     Names(name): Names<String>,
     Params(PutParams { force }): Params<PutParams>,
     JsonBody(body): JsonBody,
@@ -64,7 +69,7 @@ pub(super) async fn put(
 
 /// Changes what the body names and keeps the rest.
 pub(super) async fn alter(
-    State(stores): State<Stores>,
+    stores: Stores,
     Names(name): Names<String>,
     _: NoParams,
     JsonBody(body): JsonBody,
@@ -101,7 +106,7 @@ pub(super) struct DeleteParams {
 }
 
 pub(super) async fn delete(
-    State(stores): State<Stores>,
+    stores: Stores,
     Names(name): Names<String>,
     Params(DeleteParams { cascade, force, discard }): Params<DeleteParams>,
 ) -> ApiResult<Json<Value>> {
@@ -119,7 +124,7 @@ pub(super) struct PurgeParams {
 }
 
 pub(super) async fn purge(
-    State(stores): State<Stores>,
+    stores: Stores,
     Names(name): Names<String>,
     Params(PurgeParams { dry_run }): Params<PurgeParams>,
     JsonBody(body): JsonBody,
@@ -128,14 +133,15 @@ pub(super) async fn purge(
     if dry_run {
         let newest = stores.app.admin.ask(ask::show_store(stores.kind, name.clone())).await?.last_event_id;
         let to = *selection.to.get_or_insert(newest);
-        let (purged, more) = events::count(&stores.app, (stores.kind, &name), &selection).await?;
+        let (purged, more) =
+            events::count(&stores.app.unrestricted(), (stores.kind, &name), &selection).await?;
         return Ok(Json(json!({ "purged": purged, "more": more, "to": to })));
     }
     events::purge(&stores.app, ask::purge_store(stores.kind, name, selection)).await
 }
 
 pub(super) async fn browse(
-    State(stores): State<Stores>,
+    stores: Stores,
     Names(name): Names<String>,
     Params(params): Params<BrowseParams>,
 ) -> ApiResult<Large> {
@@ -146,7 +152,7 @@ pub(super) async fn browse(
 
 /// The same with the parameters in the body, where a long filter has room.
 pub(super) async fn browse_by_body(
-    state: State<Stores>,
+    state: Stores,
     Names(name): Names<String>,
     _: NoParams,
     JsonBody(body): JsonBody,
@@ -169,7 +175,7 @@ pub(super) struct BodyParams {
 
 /// A piece of the body of a message.
 pub(super) async fn body(
-    State(Stores { app, kind }): State<Stores>,
+    Stores { app, kind }: Stores,
     Names((name, id)): Names<(String, u64)>,
     Params(BodyParams { from, max }): Params<BodyParams>,
 ) -> ApiResult<Json<BodyPiece>> {

@@ -18,6 +18,14 @@ const STREAMS: usize = 1_000;
 /// Compares the streams of all brokers that can be reached.
 pub(super) async fn conflicts(app: App, _: NoParams) -> ApiResult<Json<Value>> {
     let own = &app.info.name;
+    if !app.admin.visible.channel("#") {
+        let text = "comparing streams needs the permission 'view' for all topics";
+        return Err(super::errors::ApiError::coded(
+            postroad_model::refusal::Code::NotAuthorized,
+            "streams",
+            text,
+        ));
+    }
     let brokers = app.admin.ask(ask::topology()).await?.brokers;
     let (mut streams, mut unreachable) = (own_streams(&app.admin, own).await?, Vec::new());
     let mut asked = vec![own.clone()];

@@ -54,7 +54,8 @@ pub(super) async fn message(
     if id.is_empty() {
         return Err(ApiError::bad_value("query", "id", "name the message by the id that its sender gave it"));
     }
-    let mut others = if trace { ask_others(&app, &id).await? } else { JoinSet::new() };
+    let mut others =
+        if trace && app.admin.visible.is_all() { ask_others(&app, &id).await? } else { JoinSet::new() };
     let mut own = here(&app, &id, r#in.as_deref()).await?;
     let mut next = Vec::new();
     while let Some(answer) = others.join_next().await {
@@ -85,8 +86,10 @@ async fn ask_others(app: &App, id: &str) -> ApiResult<JoinSet<Value>> {
 /// What this broker has of the message.
 async fn here(app: &App, id: &str, only: Option<&str>) -> ApiResult<Value> {
     // Not from the table of statistics: the message may have come since the last round.
-    let mut counts = stats::stores(&app.admin, StoreKind::Channel).await?;
-    counts.extend(stats::stores(&app.admin, StoreKind::Queue).await?);
+    let mut counts = stats::stores(&app.admin.unrestricted(), StoreKind::Channel).await?;
+    counts.extend(stats::stores(&app.admin.unrestricted(), StoreKind::Queue).await?);
+    let visible = &app.admin.visible;
+    counts.retain(|count| visible.store(count.kind, &count.name));
     counts.retain(|count| count.depth > 0 && only.is_none_or(|only| *count.name == *only));
     let stores: Vec<Store> = counts.iter().map(|count| (count.kind, count.name.to_string())).collect();
     let (until, mut found, mut unfinished) = (Instant::now() + WITHIN, Vec::new(), Vec::new());
@@ -106,6 +109,7 @@ async fn here(app: &App, id: &str, only: Option<&str>) -> ApiResult<Value> {
     let (history, wanted) = (app.info.statistics.history.clone(), id.to_owned());
     let Past { since, mut passages, omitted } =
         tokio::task::spawn_blocking(move || history.of(&wanted)).await?;
+    passages.retain(|passage| is_visible(app, &passage.address()));
     // The engine knows more about the clients that hold or returned a stored message.
     let is_stored = found.iter().any(|item| item.get("topic").is_none());
     passages
@@ -113,7 +117,7 @@ async fn here(app: &App, id: &str, only: Option<&str>) -> ApiResult<Value> {
     let ago = |time| stats::age(app.info.statistics.now().saturating_sub(time));
     let mut text: Vec<_> =
         passages.iter().map(|one| format!("{name}: {}, {} ago", told(one), ago(one.time))).collect();
-    if omitted > 0 {
+    if omitted > 0 && visible.is_all() {
         text.push(format!("{name}: {omitted} more deliveries are left out"));
     }
     if found.is_empty() {
@@ -139,6 +143,18 @@ async fn here(app: &App, id: &str, only: Option<&str>) -> ApiResult<Value> {
         "broker": name, "found": found, "history": history, "history_since": since, "complete": complete,
         "text": text.join("\n"),
     }))
+}
+
+/// Whether the caller may view an address of the history, which need not say its kind.
+fn is_visible(app: &App, address: &str) -> bool {
+    let visible = &app.admin.visible;
+    let table = app.info.statistics.table();
+    let mut kinds = [StoreKind::Queue, StoreKind::Channel].into_iter();
+    match kinds.find(|kind| table.store(*kind, address).is_some()) {
+        Some(kind) => visible.store(kind, address),
+        None if address.is_empty() => visible.is_all(),
+        None => visible.address(address),
+    }
 }
 
 fn is_consumed(passage: &Passage) -> bool {
@@ -225,7 +241,8 @@ async fn search(
         }
         let selection = Selection { filter: filter.clone(), ..Selection::default() };
         let page = Page { after, limit: FOUND };
-        let (items, next) = app.admin.ask(ask::browse_store(*kind, name.clone(), selection, page)).await?;
+        let (items, next) =
+            app.admin.unrestricted().ask(ask::browse_store(*kind, name.clone(), selection, page)).await?;
         found.extend(items);
         after = next;
         if after.is_none() {
@@ -302,8 +319,11 @@ async fn fate(
     for part in parts.iter().flat_map(Selector::parts) {
         let selection = Selection { from: Some(event), to: Some(event), filter: Some(part.to_owned()) };
         let page = Page { after: None, limit: 1 };
-        let (items, _) =
-            app.admin.ask(ask::browse_store(StoreKind::Channel, channel.to_owned(), selection, page)).await?;
+        let (items, _) = app
+            .admin
+            .unrestricted()
+            .ask(ask::browse_store(StoreKind::Channel, channel.to_owned(), selection, page))
+            .await?;
         if items.is_empty() {
             return Ok((Some(false), format!("not taken, because its filter asks for {part}")));
         }

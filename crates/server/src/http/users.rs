@@ -8,12 +8,12 @@ use super::errors::{ApiError, ApiResult};
 use super::paging::{PageParams, add};
 use super::settings::{drop_name, settings};
 use super::shapes;
-use crate::auth::login::{Listed, Logins, Users};
+use crate::auth::login::{Caller, Listed, Logins, Users};
 use crate::auth::passwords::{keep, make};
 use crate::handoff::admin::{AdminError, AdminHandle, Change};
 use crate::startup::define::{USERS, user};
-use axum::Json;
 use axum::response::Response as HttpResponse;
+use axum::{Extension, Json};
 use postroad_api::{Remarks, ask};
 use postroad_model::definition::{Noun, Plain, UserSettings};
 use postroad_model::fields::Members;
@@ -78,6 +78,49 @@ pub(super) async fn delete(app: App, Names(name): Names<String>, _: NoParams) ->
     let name = app.admin.change().await.ask(ask::delete_definition(Noun::User, name)).await?;
     follow_one(&app, &name).await?;
     Ok(Json(shapes::deleted(&name, None)))
+}
+
+/// Changes the caller's own password: `{"current": …, "password": …}`. The user's logins and connections end.
+pub(super) async fn change_own_password(
+    app: App,
+    caller: Option<Extension<Caller>>,
+    _: NoParams,
+    JsonBody(body): JsonBody,
+) -> ApiResult<Json<Value>> {
+    let Some(Extension(caller)) = caller.filter(|caller| !caller.is_of_company()) else {
+        return Err(ApiError::coded(
+            Code::NotSupported,
+            "password",
+            "only local users who are logged in can change their password here",
+        ));
+    };
+    let text = |key: &str| {
+        let value = body.get(key).and_then(Value::as_str);
+        value.ok_or_else(|| {
+            ApiError::bad_value(&caller.user, key, format!("'{key}' is missing, or is not a string"))
+        })
+    };
+    let members = Members::from_iter([("password".to_owned(), text("password")?.into())]);
+    check_not_in_file(&app.info.logins, &caller.user)?;
+    // A stolen cookie is not enough.
+    let proven = app.info.logins.log_in(&caller.user, text("current")?, caller.via).await;
+    if !proven.is_ok_and(|proven| proven.user == caller.user) {
+        return Err(ApiError::coded(
+            Code::NotAuthorized,
+            &caller.user,
+            "the current password was not accepted",
+        ));
+    }
+    // A task of its own, so that the old password ends even if the caller hangs up.
+    let changed = tokio::spawn(async move {
+        let change = app.admin.change().await;
+        let held = change.read(ask::settings(caller.user.clone())).await?;
+        define(&app, change, &caller.user, &held, members).await?;
+        let text = format!("Change the password of user {}", caller.user);
+        super::gate::note_change(&app, Some(caller.user.clone()), Some(&caller), text);
+        Ok(Json(json!({ "name": caller.user })))
+    });
+    changed.await?
 }
 
 /// The file's word would count, so a user of the same name would be of no use.

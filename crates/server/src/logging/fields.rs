@@ -52,7 +52,7 @@ impl Fields<'_> {
 
 impl Visit for Fields<'_> {
     fn record_str(&mut self, field: &Field, value: &str) {
-        self.result = self.result.and_then(|()| self.write(field, value));
+        self.result = self.result.and_then(|()| self.write(field, &postroad_model::url::mask_urls(value)));
     }
 
     fn record_debug(&mut self, field: &Field, value: &dyn Debug) {

@@ -61,6 +61,7 @@ impl Values {
 
 impl Visit for Values {
     fn record_str(&mut self, field: &Field, value: &str) {
+        let value = &*postroad_model::url::mask_urls(value);
         match value.char_indices().nth(LONGEST) {
             Some((end, _)) => self.set(field, format!("{}…", &value[..end])),
             None => self.set(field, value),

@@ -546,6 +546,14 @@ impl<S: Stream> Connection<S> {
         if !self.commands.is_empty() {
             // The first thing that the engine hears is that the client has opened.
             self.arrival = None;
+            if let Some(caller) = self.caller.as_ref().filter(|caller| caller.is_of_company()) {
+                // Adapters know only the user's name.
+                for command in &mut self.commands {
+                    if let Command::Connect { client, .. } = command {
+                        caller.principal().clone_into(&mut client.user);
+                    }
+                }
+            }
             let (commands, brake) = (std::mem::take(&mut self.commands), self.inbox.brake());
             self.place.threads.engine.send(Input::Commands { conn: self.conn, commands, brake });
         }

@@ -305,7 +305,7 @@ impl<'a> Giver<'a> {
                     // The answer makes no queue (ARR-5), and may come before its reader.
                     let may_read =
                         |user| state.verdict(user, Right::Receive, &Subject::Queue(name.clone())).allowed;
-                    if !state.knows_users() || event.sender().is_some_and(may_read) {
+                    if !state.knows_users() || event.principal().is_some_and(may_read) {
                         self.unmade.push(address.clone());
                     }
                     (name, here())

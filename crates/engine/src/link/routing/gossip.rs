@@ -1,5 +1,6 @@
 //! Talk between brokers about the network: which links are up, and who wants which messages (the crate `network`).
 
+use crate::access::redaction;
 use crate::command::ConnId;
 use crate::effect::{Effect, Step};
 use crate::engine::Engine;
@@ -110,26 +111,32 @@ pub(crate) fn talk(engine: &mut Engine) -> bool {
     }
     let more_ways = more_ways || engine.state().links.stranded.more;
     receipts::ask_for_receipts(&mut engine.broker, is_tick);
-    let Some(network) = engine.broker.storage.state.links.network.as_mut() else { return false };
-    let waiting = network.waiting();
+    redaction::follow_topology(&mut engine.broker.storage.state, is_tick);
+    let Some(has_more) = send_table(engine.storage()) else { return false };
+    has_more || more_channels || more_topics || more_ways || unplanned || more_parked
+}
+
+/// Sends neighbours the changes of the table, and returns whether there are more. `None` without a table.
+fn send_table(storage: &mut Storage) -> Option<bool> {
+    let network = storage.state.links.network.as_mut()?;
     let mut said = Vec::new();
-    for peer in &waiting {
+    for peer in network.waiting() {
         while said.len() < SAID_PER_TURN
-            && let Some(say) = network.say(*peer)
+            && let Some(say) = network.say(peer)
         {
+            said.push((peer, say));
+        }
+    }
+    let has_more = said.len() == SAID_PER_TURN;
+    for (peer, mut say) in said {
+        if let Some(conn) = storage.state.links.conn_to(peer) {
+            redaction::redact(&mut storage.state, peer, &mut say);
             let mut words = Vec::new();
             Control::Table(say).encode(&mut words);
-            said.push((*peer, Bytes::from(words)));
+            storage.work.emit(Step(0), Effect::SendControl { conn, words: words.into() });
         }
     }
-    let more =
-        said.len() == SAID_PER_TURN || more_channels || more_topics || more_ways || unplanned || more_parked;
-    for (peer, words) in said {
-        if let Some(conn) = engine.state().links.conn_to(peer) {
-            engine.storage().work.emit(Step(0), Effect::SendControl { conn, words });
-        }
-    }
-    more
+    Some(has_more)
 }
 
 /// A link is up: the network is told, and this neighbour what the network knows.

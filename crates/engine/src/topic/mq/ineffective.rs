@@ -3,6 +3,7 @@
 use crate::topic::mq::queued::{Asked, MAX_CORRELATION, user_of};
 use postroad_amqp_codec::message::ValueRef;
 use postroad_model::address::Address;
+use postroad_model::login::user_name;
 use std::collections::BTreeSet;
 use std::fmt::Display;
 
@@ -36,7 +37,7 @@ impl Warned {
         detail: impl Display,
     ) {
         if self.0.insert((asked.queue.to_owned(), part, advice)) {
-            let (queue, command, user) = (asked.queue, &asked.command.name, user_of(asked));
+            let (queue, command, user) = (asked.queue, &asked.command.name, user_name(user_of(asked)));
             tracing::warn!(queue, command, user, %detail, "{part} has no effect: {advice}");
         }
     }

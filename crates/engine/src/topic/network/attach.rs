@@ -11,6 +11,7 @@ use crate::topic::network::{self, follow};
 use crate::topic::settings::before_wildcards;
 use crate::topic::{deliver, retained, settings};
 use postroad_model::id::{BrokerId, ObjectKey, StoreKey};
+use postroad_model::login::user_name;
 use postroad_model::name::{MAX_NAME_BYTES, check_object_name, shorten};
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::settings::ExpiryPolicy;
@@ -37,7 +38,7 @@ pub(crate) fn draft(broker: &Broker, conn: ConnId, (owner, name): (Owner, String
         filter: state.topics.abroad.outward_text(filter),
         selector: None,
         is_shared: false,
-        user: if state.knows_users() { broker.user_of(conn).to_owned() } else { String::new() },
+        user: if state.knows_users() { broker.name_of_user(conn).to_owned() } else { String::new() },
         options: FilterOptions::default(),
     }
 }
@@ -250,6 +251,7 @@ fn check_all_topics(state: &State, user: &str, filter: &str) -> Result<(), Refus
         return Ok(());
     }
     let filter = shorten(filter);
+    let user = user_name(user);
     let text = format!(
         "the user '{user}' may not receive all of '{filter}', which a subscription of the network needs: use a narrower filter"
     );
@@ -258,7 +260,11 @@ fn check_all_topics(state: &State, user: &str, filter: &str) -> Result<(), Refus
 
 /// Refuses a user who may not have all topics of a subscription, or takes that of another user.
 pub(crate) fn check_user(state: &State, register: &Register, user: &str) -> Result<(), Refusal> {
-    if state.knows_users() && !register.is_shared && !register.user.is_empty() && register.user != user {
+    if state.knows_users()
+        && !register.is_shared
+        && !register.user.is_empty()
+        && register.user != user_name(user)
+    {
         let text = format!(
             "the subscription '{}' belongs to another user: choose another client id, or have an operator delete it",
             register.name

@@ -1,0 +1,295 @@
+//! The permissions that each management request needs. The matches have no catch-all arm, so a new request must declare its own.
+
+use super::{Subject, refuse_unless};
+use crate::admin::{
+    ConsoleRequest, DeletedRequest, InterestRequest, NetworkRequest, ObjectChange, Request, Resend,
+    StoreKind, TopicRequest, TransactionRequest,
+};
+use crate::manage::deleted;
+use crate::state::State;
+use postroad_access::Verdict;
+use postroad_model::address::{Address, Kind};
+use postroad_model::definition::Right::{Browse, Manage, Receive, Send, View};
+use postroad_model::definition::{Definition, Right};
+use postroad_model::name::normalise_channel_name;
+use postroad_model::refusal::{Code, Refusal};
+use postroad_model::settings::{ChannelSettings, JoinSettings, NamedObjectSettings, QueueSettings};
+use postroad_record::{Owner, StoreDefinition};
+use postroad_resolver::Intent;
+
+type Checked = Result<(), Refusal>;
+
+/// Anybody may ask: the server removes from the response what the principal may not view.
+const FILTERED: Checked = Ok(());
+
+/// A principal that uses the management API.
+pub(crate) struct Operator<'a> {
+    pub(crate) state: &'a State,
+    pub(crate) principal: &'a str,
+}
+
+fn channel(name: &str) -> Subject {
+    Subject::Topics(normalise_channel_name(name))
+}
+
+fn store(kind: StoreKind, name: &str) -> Subject {
+    match kind {
+        StoreKind::Queue => Subject::Queue(name.to_owned()),
+        StoreKind::Channel => channel(name),
+    }
+}
+
+fn internal() -> Checked {
+    Err(Refusal::new(Code::NotAuthorized, "request", "only the broker itself makes this request"))
+}
+
+impl Operator<'_> {
+    /// Refuses a request for which the principal lacks a permission.
+    pub(crate) fn authorize(&self, request: &Request) -> Checked {
+        use Request as R;
+        match request {
+            R::PutChannel { name, settings } => self.put_channel(name, settings),
+            R::PutQueue { name, settings, .. } => self.put_queue(name, settings),
+            R::ShowStore { kind, name } => self.inspect(&store(*kind, name)),
+            R::DeleteStore { kind, name, .. }
+            | R::PurgeStore { kind, name, .. }
+            | R::CancelScheduled { kind, name, .. } => self.need(Manage, &store(*kind, name)),
+            R::BrowseStore { kind, name, .. } | R::ListScheduled { kind, name, .. } => {
+                self.need(Browse, &store(*kind, name))
+            }
+            R::Resend { queue, to, .. } => self.resend(queue, to),
+            R::CreateObject { channel, name, settings } => self.put_object(channel, name, settings),
+            R::ChangeObject { channel, name, change: ObjectChange::Settings(settings), .. } => {
+                self.put_object(channel, name, settings)
+            }
+            R::ChangeObject { channel: name, .. }
+            | R::DeleteObject { channel: name, .. }
+            | R::PurgeObject { channel: name, .. } => self.need(Manage, &channel(name)),
+            R::BrowseObject { channel: name, .. } => self.need(Browse, &channel(name)),
+            R::ShowObject { channel: name, .. }
+            | R::Interest(
+                InterestRequest::Show { channel: name } | InterestRequest::Explain { channel: name, .. },
+            ) => self.inspect(&channel(name)),
+            R::CreateJoin { settings, .. } | R::AlterJoin { settings, .. } => self.put_join(settings),
+            R::PutDefinition { definition, .. } => self.put_definition(definition),
+            R::Explain { address, intent } => self.explain(address, *intent),
+            R::Trace { address, .. } => {
+                self.need(View, &Subject::Broker).and_then(|()| self.explain(address, Intent::Put))
+            }
+            R::Topic(request) => self.topic(request),
+            R::Network(request) => self.network(request),
+            R::Console(request) => self.console(request),
+            R::ListStores { .. }
+            | R::ListObjects { .. }
+            | R::PageObjects { .. }
+            | R::ShowJoin { .. }
+            | R::ListJoins { .. }
+            | R::PageJoins { .. }
+            | R::ShowDefinition { .. }
+            | R::ListDefinitions { .. }
+            | R::Interest(InterestRequest::List { .. })
+            | R::Status => FILTERED,
+            R::ExplainRight { user, .. } if user == self.principal => Ok(()),
+            R::ExplainRight { .. } | R::ListDifferences { .. } => self.inspect(&Subject::Broker),
+            R::DeleteJoin { .. }
+            | R::EnableJoin { .. }
+            | R::DeleteDefinition { .. }
+            | R::EnableBridge { .. }
+            | R::Link { .. } => self.need(Manage, &Subject::Broker),
+            R::As { .. }
+            | R::Visibility { .. }
+            | R::Configure(_)
+            | R::Unconfigure { .. }
+            | R::ListConfigured
+            | R::SetUsers(_)
+            | R::AdmitCompanyUser { .. }
+            | R::SetCompanySources(_)
+            | R::DiskLow(_)
+            | R::SetBroker(_)
+            | R::Applying(_)
+            | R::Separate
+            | R::Claimed { .. } => internal(),
+        }
+    }
+
+    fn topic(&self, request: &TopicRequest) -> Checked {
+        match request {
+            TopicRequest::Status { .. } => FILTERED,
+            TopicRequest::Match { topic, .. } => self.inspect(&Subject::Topic(topic.clone())),
+            TopicRequest::Clear { topic } => self.need(Manage, &Subject::Topics(topic.clone())),
+            TopicRequest::Figures(_) => internal(),
+        }
+    }
+
+    fn network(&self, request: &NetworkRequest) -> Checked {
+        match request {
+            NetworkRequest::Demand | NetworkRequest::Resting => FILTERED,
+            NetworkRequest::Routes { queue, .. } => self.need(View, &Subject::Queue(queue.clone())),
+            NetworkRequest::Retire(order) if order.disposal.is_some() => self.need(Manage, &Subject::Broker),
+            NetworkRequest::Topology | NetworkRequest::Retire(_) => self.inspect(&Subject::Broker),
+        }
+    }
+
+    fn console(&self, request: &ConsoleRequest) -> Checked {
+        use ConsoleRequest as C;
+        match request {
+            C::CheckJoin { settings, .. } => self.put_join(settings),
+            C::Send { address, .. } => {
+                if !self.verdict(Manage, &Subject::Any).allowed {
+                    self.state.check_connect(self.principal)?;
+                }
+                self.send_to(&Address::parse(address, None)?)
+            }
+            C::Custody { kind, name, .. } => self.inspect(&store(*kind, name)),
+            C::Body { kind, name, .. } => self.need(Browse, &store(*kind, name)),
+            C::Deleted(DeletedRequest::Undelete { number, name }) => self.deleted(*number, name.as_deref()),
+            C::Deleted(DeletedRequest::Forget { number }) => self.deleted(*number, None),
+            C::Publications { .. } | C::Deleted(DeletedRequest::List) | C::Count(_) => FILTERED,
+            C::Transactions(TransactionRequest::List) | C::AskBroker { .. } => self.inspect(&Subject::Broker),
+            C::Transactions(TransactionRequest::Decide { .. }) | C::Drain { .. } | C::CloseClient { .. } => {
+                self.need(Manage, &Subject::Broker)
+            }
+            C::AnswerBroker { .. } => internal(),
+        }
+    }
+
+    /// A manager of the whole broker could grant itself anything, so only a `deny` stops it.
+    fn verdict(&self, right: Right, subject: &Subject) -> Verdict {
+        match self.state.verdict(self.principal, right, subject) {
+            Verdict { allowed: false, entry: None } => {
+                self.state.verdict(self.principal, Manage, &Subject::Broker)
+            }
+            decided => decided,
+        }
+    }
+
+    pub(crate) fn need(&self, right: Right, subject: &Subject) -> Checked {
+        refuse_unless(self.verdict(right, subject), self.principal, right, subject)
+    }
+
+    fn need_either(&self, first: Right, second: Right, subject: &Subject) -> Checked {
+        if self.verdict(second, subject).allowed { Ok(()) } else { self.need(first, subject) }
+    }
+
+    /// Reading settings is part of changing them.
+    fn inspect(&self, subject: &Subject) -> Checked {
+        self.need_either(View, Manage, subject)
+    }
+
+    fn subject_at(&self, address: &Address, intent: Intent) -> Subject {
+        self.state.subject_of(address, intent).unwrap_or_else(|| match address.kind {
+            Some(Kind::Topic | Kind::Channel) => channel(&address.name),
+            _ => Subject::Queue(address.name.clone()),
+        })
+    }
+
+    pub(crate) fn send_to(&self, address: &Address) -> Checked {
+        self.need(Send, &self.subject_at(address, Intent::Put))
+    }
+
+    fn explain(&self, address: &str, intent: Intent) -> Checked {
+        self.need(View, &self.subject_at(&Address::parse(address, None)?, intent))
+    }
+
+    /// Each message's destination is checked when it is moved. Choosing the destination amounts to reading the messages.
+    fn resend(&self, queue: &str, to: &Resend) -> Checked {
+        let queue = Subject::Queue(queue.to_owned());
+        self.need(Manage, &queue)?;
+        let Resend::Forward(address) = to else { return Ok(()) };
+        self.need_either(Receive, Browse, &queue)?;
+        // A malformed address is reported for each message.
+        Address::parse(address, None).map_or(Ok(()), |address| self.send_to(&address))
+    }
+
+    fn deleted(&self, number: u64, new_name: Option<&str>) -> Checked {
+        let deleted = deleted::find(self.state, number)?;
+        let kind = if deleted.is_queue() { StoreKind::Queue } else { StoreKind::Channel };
+        let subject = store(kind, &deleted.name);
+        if !self.verdict(Manage, &subject).allowed {
+            // The usual refusal would reveal the name.
+            let text = format!("deleted store {number} needs the permission 'manage' for its name");
+            return Err(Refusal::new(Code::NotAuthorized, number.to_string(), text));
+        }
+        let Some(renamed) = new_name.map(|name| store(kind, name)).filter(|it| *it != subject) else {
+            return Ok(());
+        };
+        self.need_either(Receive, Browse, &subject)?;
+        self.need(Manage, &renamed)?;
+        self.need(Send, &renamed)
+    }
+
+    /// A setting that names a destination needs `send` there, unless it keeps its value or has the configured default.
+    fn outlet<S>(
+        &self,
+        [new, old, default]: [&S; 3],
+        kind: Option<Kind>,
+        setting: fn(&S) -> Option<&str>,
+    ) -> Checked {
+        let is_chosen = setting(new) != setting(old) && setting(new) != setting(default);
+        let Some(name) = setting(new).filter(|name| is_chosen && !name.is_empty()) else { return Ok(()) };
+        if kind.is_none() && self.state.channels.contains_key(normalise_channel_name(name).as_str()) {
+            self.need(Send, &channel(name))?;
+        }
+        self.need(Send, &self.state.subject_written(name, kind))
+    }
+
+    fn put_queue(&self, name: &str, new: &QueueSettings) -> Checked {
+        self.need(Manage, &Subject::Queue(name.to_owned()))?;
+        let default = &self.state.settings.defaults.queue;
+        let stored = self.state.queues.get(name).map(|key| self.state.stores[*key].definition());
+        let old: &QueueSettings = if let Some(StoreDefinition::Queue(old)) = &stored { old } else { default };
+        // Such a queue attracts messages that are addressed to other names.
+        if (new.transmission && !old.transmission) || (new.stream && !old.stream) {
+            self.need(Manage, &Subject::Broker)?;
+        }
+        self.outlet([new, old, default], None, |it| it.dead_event_store.as_deref())?;
+        self.outlet([new, old, default], Some(Kind::Queue), |it| it.expiry_queue.as_deref())?;
+        self.outlet([new, old, default], Some(Kind::Queue), |it| it.redelivery.dead_letter_queue.as_deref())
+    }
+
+    fn put_channel(&self, name: &str, new: &ChannelSettings) -> Checked {
+        self.need(Manage, &channel(name))?;
+        let default = &self.state.settings.defaults.channel;
+        let key = self.state.channels.get(normalise_channel_name(name).as_str());
+        let stored = key.map(|key| self.state.stores[*key].definition());
+        let old: &ChannelSettings =
+            if let Some(StoreDefinition::Channel(old)) = &stored { old } else { default };
+        self.outlet([new, old, default], None, |it| it.dead_event_store.as_deref())
+    }
+
+    fn put_object(&self, of: &str, name: &str, new: &NamedObjectSettings) -> Checked {
+        self.need(Manage, &channel(of))?;
+        let default = &self.state.settings.defaults.named_object;
+        let store = self.state.channels.get(normalise_channel_name(of).as_str());
+        let key = store.and_then(|store| self.state.find_object(*store, &Owner::Native, name));
+        let old = key.map_or(default, |key| &*self.state.objects[&key].settings);
+        self.outlet([new, old, default], Some(Kind::Queue), |it| it.redelivery.dead_letter_queue.as_deref())
+    }
+
+    fn put_join(&self, join: &JoinSettings) -> Checked {
+        self.need(Manage, &Subject::Broker)?;
+        self.need(Receive, &channel(&join.source))?;
+        self.need(Send, &self.state.subject_written(&join.destination, None))
+    }
+
+    fn put_definition(&self, definition: &Definition) -> Checked {
+        self.need(Manage, &Subject::Broker)?;
+        let send = |to: &str| self.need(Send, &self.state.subject_written(to, None));
+        match definition {
+            Definition::Subscription(subscription) => {
+                self.need(Receive, &Subject::Topics(subscription.topic.clone()))?;
+                send(&subscription.to)
+            }
+            Definition::Alias(alias) => send(&alias.target),
+            Definition::Remote(remote) => send(&remote.queue),
+            Definition::Bridge(_)
+            | Definition::BrokerAlias(_)
+            | Definition::Link(_)
+            | Definition::Topic(_)
+            | Definition::Authority(_)
+            | Definition::Stream(_)
+            | Definition::Template(_)
+            | Definition::User(_) => Ok(()),
+        }
+    }
+}

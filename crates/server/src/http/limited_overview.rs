@@ -1,0 +1,66 @@
+//! The overview for a caller who may not view everything: its figures and alarms cover only the visible destinations.
+
+use super::overview::MAX_ALARMS;
+use super::{App, clients};
+use crate::handoff::visible::Visible;
+use crate::stats::{Situation, StoreLine, Table, headline};
+use postroad_api::{Alarm, Overview, StoreKind};
+
+pub(super) fn limit(app: &App, whole: Overview) -> Overview {
+    let visible = &app.admin.visible;
+    if visible.is_all() {
+        return whole;
+    }
+    let table = app.info.statistics.table();
+    let is_visible = |line: &&StoreLine| visible.store(line.count.kind, &line.count.name);
+    let stores: Vec<&StoreLine> = table.stores().filter(is_visible).collect();
+    let counts = stores.iter().map(|line| &line.count);
+    let waiting = table.waiting_queues().filter(is_visible).map(|line| &line.count).filter(|it| it.depth > 0);
+    let alarms = table.alarms().iter().filter(|alarm| shows_alarm(&table, visible, alarm)).take(MAX_ALARMS);
+    let alarms: Vec<Alarm> =
+        alarms.map(|alarm| Alarm { broker: whole.name.clone(), ..alarm.clone() }).collect();
+    let well = format!("{} serves its clients.", whole.name);
+    let changes = whole.changes.iter().filter(|notice| visible.notice_by(&notice.by)).cloned().collect();
+    let base = match visible.broker() {
+        true => whole,
+        false => Overview {
+            name: whole.name,
+            version: whole.version,
+            uptime_seconds: whole.uptime_seconds,
+            ..Overview::default()
+        },
+    };
+    Overview {
+        headline: headline(&alarms, Situation { well: &well, other_way: false }),
+        state: alarms.iter().map(|alarm| alarm.severity).max().unwrap_or_default(),
+        in_rate: stores.iter().map(|line| line.stored.rate()).sum(),
+        out_rate: stores.iter().map(|line| line.delivered.rate()).sum(),
+        waits: waiting.clone().map(|it| it.depth).sum(),
+        oldest_ms: waiting.map(|it| table.at().saturating_sub(it.oldest)).max().unwrap_or_default(),
+        dead_letters: counts.clone().filter(|it| it.dead_letters).map(|it| it.depth).sum(),
+        messages: counts.clone().map(|it| it.depth).sum(),
+        message_bytes: counts.clone().map(|it| it.bytes).sum(),
+        clients: table.clients().filter(|line| clients::is_visible(line, visible)).count(),
+        queues: counts.clone().filter(|it| it.kind == StoreKind::Queue && !it.transmission).count(),
+        channels: counts.filter(|it| it.kind == StoreKind::Channel).count(),
+        joins: table.joins().filter(|line| visible.join(&line.view)).count(),
+        alarms,
+        changes,
+        ..base
+    }
+}
+
+fn shows_alarm(table: &Table, visible: &Visible, alarm: &Alarm) -> bool {
+    match &*alarm.noun {
+        "queue" => visible.queue(&alarm.object),
+        "channel" => visible.channel(&alarm.object),
+        "join" => table.join(&alarm.object).is_some_and(|line| visible.join(&line.view)),
+        "client" => {
+            let client = alarm.object.parse().ok().and_then(|number| table.client(number));
+            client.and_then(|line| line.longest_held()).is_some_and(|(_, end)| visible.end(end))
+        }
+        "broker" | "member" => visible.broker(),
+        // Other alarms of links and bridges name the destinations that are refused.
+        _ => visible.broker() && alarm.code == "LINK_CUT",
+    }
+}

@@ -1,0 +1,211 @@
+"""Two teams with random entries. One calls every route and address form: it gets what it was granted, and nothing of the other."""
+
+import contextlib
+import itertools
+import json
+import random
+import re
+from urllib.parse import quote, urlencode
+
+import pytest
+
+from harness import Client, Refused, eventually, proves
+from harness.mqtt import Device
+from harness.ports import free_ports
+from harness.rest import Rest
+from harness.stomp import Program
+
+RIGHTS = ["send", "receive", "browse", "manage", "view"]
+# The other team's name is in all of its names. Its data, which no request repeats, has the second marker.
+OURS, THEIRS, DATA = "pay", "pax", "pax-private"
+USERS = '[[user]]\nname = "root"\npassword = "p"\n' + "".join(
+    f'[[user]]\nname = "{user}"\npassword = "p"\ngroups = []\n' for user in ("us", "them")
+)
+LEAVES = ["a.1", "a.2", "b.1", "b.2"]
+
+
+class Site:
+    """A broker with both teams. With an odd seed, ours is allowed the whole broker and denied the other team's names."""
+
+    def __init__(self, make_broker, seed):
+        (self.dialect_port,) = free_ports(1)
+        listener = f'[[listener]]\nprotocol = "amqp"\naddress = "127.0.0.1:{self.dialect_port}"\ndialect = "activemq"\n'
+        self.broker = make_broker(USERS + listener)
+        self.root, self.api = self.broker.api, Rest(self.broker.http_port)
+        self.root.login, self.api.login = ("root", "p"), ("us", "p")
+        self.entries = []
+        chance = random.Random(seed)
+        for user, team in (("us", OURS), ("them", THEIRS)):
+            self.root.must("PUT", "topics", team, body={})
+            self.let(user, queue=f"{team}.>", allow=RIGHTS)
+            self.let(user, topic=team, allow=RIGHTS)
+            self.populate(user, team)
+            for _ in range(8):
+                pattern, effect = chance.choice([*LEAVES, "a.>", "b.>"]), chance.choice(["allow", "deny"])
+                self.let(user, queue=f"{team}.{pattern}", **{effect: chance.sample(RIGHTS, 2)})
+        if seed % 2:
+            self.let("us", allow=["send", "receive", "browse", "view"])
+            self.let("us", queue=f"{THEIRS}.>", deny=RIGHTS)
+            self.let("us", topic=THEIRS, deny=RIGHTS)
+        eventually(lambda: f"{THEIRS}.dead" in json.dumps(self.root.must("GET", "overview")["alarms"]))
+
+    def let(self, user, **entry):
+        self.entries.append({"who": f"user:{user}", **entry})
+        self.root.must("PUT", "authorities", f"e{len(self.entries)}", body=self.entries[-1])
+
+    def populate(self, user, team):
+        broker, data = self.broker, f"{team}-private"
+        queues = [f"{team}.{leaf}" for leaf in ["in", "gone", *LEAVES]]
+        broker.queues(f"{team}.dead")
+        broker.queues(*queues, dead_letter_queue=f"{team}.dead")
+        broker.channels(f"{team}/log")
+        broker.object(f"{team}/log", "o")
+        broker.join(f"{team}/log", f"{team}.in", f"{team}.join")
+        self.root.must("PUT", "aliases", f"{team}.alias", body={"target": f"{team}.in"})
+        self.root.must("PUT", "subscriptions", f"{team}.sub", body={"topic": f"{team}/t", "to": f"{team}.in"})
+        self.root.must("PUT", "topics", f"{team}/net", body={"subscriptions": "network"})
+        client = broker.connect(data, user=user, password="p")
+        client.receiver(f"{team}.in")
+        for number, topic in enumerate(["#", "net/x"]):
+            client.receiver(f"{team}/{topic}", name=f"s{number}", capability="topic", durable=True)
+        for address in [*queues, f"{team}/log", f"topic://{team}/net/x"]:
+            client.sender(address).send(data, id="m", durable=True)
+        device = Device(broker.mqtt_port, f"{data}-device", user=user, password="p")
+        device.connect()
+        device.publish(f"{team}/t", data, retain=True)
+        self.root.must("DELETE", "queues", f"{team}.gone", query="?discard=true")
+        assert broker.cli("receive", f"{team}.in", "--count", "1", "--ack", "reject", "--user", user, "--password", "p").returncode == 0
+
+    def may(self, right, leaf):
+        """The model: the nearest entry decides, and there `deny` wins."""
+        for pattern in (leaf, f"{leaf[0]}.>"):
+            here = [entry for entry in self.entries if entry.get("queue") == f"{OURS}.{pattern}"]
+            for effect in ("deny", "allow"):
+                if any(right in entry.get(effect, []) for entry in here):
+                    return effect == "allow"
+        return True
+
+    def their_state(self):
+        lists = ["queues", "channels", "named-objects", "joins", "aliases", "topics", "deleted", "authorities"]
+        items = [item for path in lists for item in self.root.must("GET", path)["items"]]
+        items += self.root.must("GET", "topic-strings", f"{THEIRS}/t")["items"]
+        return [{**item, "oldest_ms": 0, "rate": 0, "subscribers": 0} for item in items if THEIRS in json.dumps(item)]
+
+
+def requests_of(site, template, method, operation):
+    """Requests for one operation, with the names of both teams in its path, its query and its body."""
+    stores = [queue["name"] for queue in site.root.must("GET", "queues")["items"] if queue["name"].startswith("$")]
+    names = [f"{THEIRS}{rest}" for rest in ("", ".in", ".dead", ".join", ".alias", ".sub", "/log", "/#")]
+    names += [*stores, "#", "$topics", f"{OURS}.in", f"{OURS}.gone", f"{OURS}/log"]
+    numbers = [item["number"] for item in site.root.must("GET", "deleted")["items"]]
+    choices = {"kind": ["queue", "channel"], "owner": ["global"], "number": [1, *numbers], "id": [1], "member": [1]}
+    choices |= {"name": ["o"]} if "{channel}" in template else {}
+    parameters = {it["name"]: it for it in operation.get("parameters", []) if it["in"] == "query"}
+    fixed = {"id": "m", "user": "us", "right": "send", "to": "B", "on": "."}
+    base = {name: fixed.get(name, f"{OURS}.in") for name, it in parameters.items() if it.get("required")}
+    naming = sorted(parameters.keys() & {"address", "queue", "topic", "channel", "store", "in", "name"})
+    queries = [base, *({**base, key: name} for key in naming for name in names)]
+    queries += [{**base, "limit": 1}] if "limit" in parameters else []
+    bodies = [None] if method in ("GET", "DELETE") else [{}, {"dead_letter_queue": f"{THEIRS}.in"}]
+    if method == "POST" and template.endswith("/messages"):
+        bodies = [{"to": form.format(name)} for name in names for form in ("{}", "{}@A", "queue://{}")]
+        bodies = [body for body in bodies if not body["to"].startswith(f"queue://{THEIRS}/")]
+    if method == "POST" and template.endswith("/dead-letters"):
+        pairs = [pair for name in names for pair in ((name, f"{OURS}.in"), (f"{OURS}.in", name))]
+        bodies = [{"action": "forward", "queue": queue, "address": to} for queue, to in pairs]
+    values = itertools.product(*(choices.get(name, names) for name in re.findall(r"\{(\w+)\}", template)))
+    for parts, query, body in itertools.product(values, queries, bodies):
+        path = re.sub(r"\{\w+\}", "{}", template).format(*(quote(str(part), safe="") for part in parts))
+        yield f"{path}?{urlencode(query)}", body
+
+
+def call_every_route(site):
+    paths = site.root.must("GET", "openapi.json")["paths"]
+    operations = [(path.removeprefix("/api/v1"), method.upper(), it) for path in paths for method, it in paths[path].items()]
+    assert len(operations) > 130
+    # Reads come first, while our own names still exist. `/at` is tried as a prefix, and a watch never ends.
+    for template, method, operation in sorted(operations, key=lambda it: (it[1] != "GET", it[1] == "DELETE")):
+        if template.startswith("/at/") or template.endswith("/watch"):
+            continue
+        for path, body in requests_of(site, template, method, operation):
+            for prefix in ["", "/at/A"] if method == "GET" else [""]:
+                answer = site.api.raw(method, f"/api/v1{prefix}{path}", body)
+                marker = DATA if THEIRS in f"{path}{body}" else THEIRS
+                assert answer.status < 500 and marker not in json.dumps(answer.body), (method, prefix, path, body, answer)
+    assert THEIRS not in json.dumps(site.api.raw("GET", "/metrics").body)
+
+
+def use_every_address_form(site):
+    theirs = [f"{THEIRS}.in", f"queue://{THEIRS}.in", f"{THEIRS}.in@A", f"{THEIRS}.alias", f"{THEIRS}/log", f"channel://{THEIRS}/log"]
+    theirs += [f"{THEIRS}/log::o", f"topic://{THEIRS}/t", f"topic://{THEIRS}/#", f"topic-object://{THEIRS}", "topic://#", "$topics"]
+    dialect = [f"{OURS}.in,{THEIRS}.in", f"{THEIRS}.>", f"{THEIRS}/t::{OURS}.dead", f"{OURS}/t::{THEIRS}.dead"]
+    internal = [queue["name"] for queue in site.root.must("GET", "queues")["items"] if f"/{THEIRS}/" in queue["name"]]
+    for port, addresses in ((site.broker.amqp_port, theirs + internal), (site.dialect_port, dialect)):
+        for address in addresses:
+            with Client(port, user="us", password="p") as client:
+                with contextlib.suppress(Refused):
+                    client.sender(address).send("ours")
+                for browse in (True, False):
+                    with contextlib.suppress(Refused):
+                        assert DATA not in repr([it.body for it in client.receiver(address, browse=browse).drain(20)]), address
+    for destination in (f"/queue/{THEIRS}.in", f"/topic/{THEIRS}/t", f"{THEIRS}.alias"):
+        for command in ("SEND", "SUBSCRIBE"):
+            assert "lacks the right" in Program(site.broker, user="us", password="p").refusal(command, destination=destination, id="1")
+    device = Device(site.broker.mqtt_port, user="us", password="p")
+    device.connect()
+    for topic in (f"{THEIRS}/t", f"$queue/{THEIRS}.in"):
+        device.publish(topic, "ours", qos=1, retain=not topic.startswith("$"))
+    for topic in (f"{THEIRS}/#", "+/t", f"$share/g/{THEIRS}/t", f"$queue/{THEIRS}.in", f"{OURS}/end"):
+        device.subscribe(topic)
+    device.publish(f"{OURS}/end", "end")
+    assert DATA.encode() not in itertools.islice(iter(lambda: device.receive().payload, b"end"), 20)
+
+
+def works(action, *arguments):
+    try:
+        action(*arguments)
+    except Refused:
+        return False
+    return True
+
+
+def use_what_was_granted(site):
+    api, listed, query = site.api, [], "?limit=2"
+    for _ in range(20):
+        page = api.must("GET", "queues", query=query)
+        listed += [queue["name"] for queue in page["items"]]
+        if not page.get("next"):
+            break
+        query = "?" + urlencode({"limit": 2, "after": page["next"]})
+    metrics, client = api.raw("GET", "/metrics").body, site.broker.connect(user="us", password="p")
+    for leaf in LEAVES:
+        name = f"{OURS}.{leaf}"
+        views = [f"queues/{name}", f"stores/queue/{name}/history", f"explain?address={name}"]
+        outcomes = {
+            "view": [listed.count(name) == 1, name in metrics, *(api.raw("GET", f"/api/v1/{path}").status == 200 for path in views)],
+            "send": [api.call("POST", "messages", body={"to": name}).status == 200, works(client.sender, name)],
+            "receive": [works(client.receiver, name)],
+            "browse": [api.call("GET", "queues", name, "browse").status == 200],
+            "manage": [api.call("PATCH", "queues", name, body={"capacity": 99}).status == 200],
+        }
+        assert {right: set(seen) for right, seen in outcomes.items()} == {right: {site.may(right, leaf)} for right in RIGHTS}, name
+    lists = "channels stores joins aliases topics subscriptions named-objects clients dead-letters overview network explain/message?id=m"
+    for path in lists.split():
+        answer = api.raw("GET", f"/api/v1/{path}")
+        assert answer.status == 200 and OURS in json.dumps(answer.body), (path, answer)
+    assert api.must("POST", "dead-letters", body={"queue": f"{OURS}.dead", "action": "retry"})["resent"] == 1
+    (deleted,) = api.must("GET", "deleted")["items"]
+    api.must("POST", "deleted", deleted["number"], "undelete", query=f"?name={OURS}.back")
+    move = {"queue": f"{OURS}.back", "action": "forward", "address": f"{OURS}.in"}
+    assert api.must("POST", "dead-letters", body=move)["resent"] == 1
+
+
+@pytest.mark.parametrize("seed", [1, 2])
+def test_a_team_has_its_own_names_and_nothing_else(make_broker, seed):
+    site = Site(make_broker, seed)
+    before = site.their_state()
+    use_what_was_granted(site)
+    use_every_address_form(site)
+    call_every_route(site)
+    assert site.their_state() == before
+    proves("AU-23")

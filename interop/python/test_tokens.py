@@ -1,0 +1,109 @@
+"""A connection has the permissions of its own token."""
+
+import json
+
+import pytest
+
+from harness import Refused, eventually, proves
+from harness.issuer import Issuer
+from harness.mqtt import Device
+from harness.rest import Rest
+from harness.stomp import Program
+
+ROOT = '[[user]]\nname = "root"\npassword = "r"\n'
+
+
+@pytest.fixture
+def issuer(tmp_path):
+    issuer = Issuer(tmp_path)
+    yield issuer
+    issuer.end()
+
+
+@pytest.fixture
+def site(make_broker, issuer):
+    broker = make_broker(ROOT + issuer.table + '[[user_limits]]\nwho = "user:oauth:limited"\nconnections = 1\n')
+    broker.api.login = ("root", "r")
+    broker.queues("orders")
+    for topic in ("news", "news/secret"):
+        broker.api.must("PUT", "topics", topic, body={})
+    entries = [
+        {"queue": "orders", "allow": ["receive"]},
+        {"topic": "news", "allow": ["receive"]},
+        {"topic": "news/secret", "deny": ["receive"]},
+    ]
+    for number, entry in enumerate(entries):
+        broker.api.must("PUT", "authorities", f"e{number}", body={"who": "group:read", **entry})
+    return broker
+
+
+def status(broker, token, path="users"):
+    api = Rest(broker.http_port)
+    api.login = ("x", token)
+    return api.call("GET", path).status
+
+
+def publish(site, *topics):
+    for topic in topics:
+        site.api.must("POST", "messages", body={"to": f"topic://{topic}", "body": topic})
+
+
+def test_another_login_neither_widens_nor_narrows(site, issuer):
+    narrow, wide = issuer.token("read", iat=1), issuer.token("ops", iat=2)
+    amqp, stomp = site.connect(user="x", password=narrow), Program(site, user="x", password=narrow)
+    mqtt = Device(site.mqtt_port, user="x", password=narrow)
+    mqtt.connect()
+    mqtt.subscribe("news/#")
+    consumer = amqp.receiver("orders", credit=5)
+    producer = site.connect(user="x", password=wide).sender("orders")
+    with pytest.raises(Refused, match="'oauth:app' lacks"):
+        amqp.sender("orders")
+    assert "'oauth:app' lacks" in stomp.refusal("SEND", destination="/queue/orders")
+    publish(site, "news/secret", "news/open")
+    assert mqtt.receive().topic == "news/open"
+    assert [status(site, token) for token in (narrow, wide, issuer.token())] == [403, 200, 403]
+    producer.send("still allowed")
+    assert consumer.receive().annotations["x-opt-postroad-sender"] == "oauth:app"
+    eventually(lambda: {client["user"] for client in site.api.must("GET", "clients")["items"]}, {"oauth:app"})
+    assert "\\u001f" not in json.dumps(site.api.must("GET", "subscriptions"))
+    proves("LGN-3")
+
+
+def test_limits_count_all_tokens_of_a_user(site, issuer):
+    site.connect(user="x", password=issuer.token("read", sub="limited"))
+    with pytest.raises(Refused, match="'oauth:limited' has reached its limit"):
+        site.connect(user="x", password=issuer.token("other", sub="limited")).round_trip()
+
+
+def test_a_session_has_the_permissions_of_the_token_that_opened_it_last(site, issuer):
+    def device(*groups):
+        return Device(site.mqtt_port, "till", clean=False, expiry=600, user="x", password=issuer.token(*groups))
+
+    first = device("read")
+    first.connect()
+    first.subscribe("news/#")
+    first.leave()
+    assert status(site, issuer.token("ops")) == 200
+    site.restart()
+    publish(site, "news/secret", "news/open")
+    wide = device("ops")
+    assert wide.connect()
+    assert wide.receive().topic == "news/open"
+    wide.leave()
+    publish(site, "news/secret")
+    assert str(device("read").try_connect()[1]) == "Not authorized"
+
+
+def test_a_narrow_token_resumes_a_subscription_without_the_backlog_of_a_wide_one(site, issuer):
+    def subscribe(group):
+        client = site.connect("office", user="x", password=issuer.token(group))
+        return client, client.receiver("news/#", credit=5, name="n", capability="topic", durable=True)
+
+    subscribe("ops")[0].close()
+    publish(site, "news/secret")
+    with pytest.raises(Refused, match="token with more permissions"):
+        subscribe("read")
+    site.api.must("POST", "subscriptions", "news/#", "client:office", "n", "purge", body={})
+    _, receiver = subscribe("read")
+    publish(site, "news/secret", "news/open")
+    assert receiver.receive().body == "news/open"
