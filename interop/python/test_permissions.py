@@ -89,6 +89,22 @@ def test_a_retry_needs_send_for_each_destination(make_site):
     assert "lacks the right 'send'" in retried["stuck"][0]["reason"]
 
 
+def test_a_deleted_channel_keeps_its_permissions(make_site):
+    site = make_site('[[topic]]\nname = "own"\n')
+    rights = ["send", "browse", "manage", "view"]
+    site.let("own", topic="own", allow=rights)
+    for name, effect in (("own/secret", "deny"), ("single", "allow")):
+        site.channels(name)
+        site.let(effect, topic=name, **{effect: rights})
+        site.send(name)
+        site.api.must("DELETE", "channels", name, query="?discard=true")
+    secret, single = site.api.must("GET", "deleted")["items"]
+    assert site.app.must("GET", "deleted")["items"] == [single]
+    assert site.app.call("POST", "deleted", secret["number"], "undelete", query="?name=own/copy").status == 403
+    site.app.must("POST", "deleted", single["number"], "undelete")
+    assert site.app.call("PUT", "channels", "single", "named-objects", "o", body={"topics": {"filter": "#"}}).status == 400
+
+
 def test_internal_queues_have_the_permissions_of_their_content(make_site):
     site = make_site(NETWORK)
     site.queues("outbound", transmission=True)
@@ -202,6 +218,9 @@ def test_a_user_changes_its_own_password_and_nothing_else(make_site):
     site.app.login = ("jo", change["password"])
     assert site.app.call("GET", "users").status == 403
     assert "s3cr3t" not in site.tail() and old not in site.tail()
+    login = f"--url {site.api.root} --user jo --password n3w-s3cr3t"
+    assert site.shell(f"echo third | postroad user password --password-file - {login}").returncode == 0
+    site.connect(user="jo", password="third")
     proves("USR-4")
 
 

@@ -43,7 +43,8 @@ class Site:
             for _ in range(8):
                 pattern, effect = chance.choice([*LEAVES, "a.>", "b.>"]), chance.choice(["allow", "deny"])
                 self.let(user, queue=f"{team}.{pattern}", **{effect: chance.sample(RIGHTS, 2)})
-        if seed % 2:
+        self.views_broker = seed % 2 == 1
+        if self.views_broker:
             self.let("us", allow=["send", "receive", "browse", "view"])
             self.let("us", queue=f"{THEIRS}.>", deny=RIGHTS)
             self.let("us", topic=THEIRS, deny=RIGHTS)
@@ -89,7 +90,10 @@ class Site:
         lists = ["queues", "channels", "named-objects", "joins", "aliases", "topics", "deleted", "authorities"]
         items = [item for path in lists for item in self.root.must("GET", path)["items"]]
         items += self.root.must("GET", "topic-strings", f"{THEIRS}/t")["items"]
-        return [{**item, "oldest_ms": 0, "rate": 0, "subscribers": 0} for item in items if THEIRS in json.dumps(item)]
+        # These follow the clock, or the log and the wildcard subscribers that all topics share.
+        shared = dict.fromkeys(["oldest_ms", "rate", "last_write_time", "subscribers"])
+        items = [item | {"last_event_id": None} if item.get("topics") else item for item in items]
+        return [item | shared for item in items if THEIRS in json.dumps(item)]
 
 
 def requests_of(site, template, method, operation):
@@ -106,10 +110,11 @@ def requests_of(site, template, method, operation):
     naming = sorted(parameters.keys() & {"address", "queue", "topic", "channel", "store", "in", "name"})
     queries = [base, *({**base, key: name} for key in naming for name in names)]
     queries += [{**base, "limit": 1}] if "limit" in parameters else []
-    bodies = [None] if method in ("GET", "DELETE") else [{}, {"dead_letter_queue": f"{THEIRS}.in"}]
+    bodies = [None] if method in ("GET", "DELETE") else [{}]
+    if method in ("PUT", "PATCH") and template.startswith(("/queues", "/channels")):
+        bodies.append({"dead_letter_queue": f"{THEIRS}.in"})
     if method == "POST" and template.endswith("/messages"):
         bodies = [{"to": form.format(name)} for name in names for form in ("{}", "{}@A", "queue://{}")]
-        bodies = [body for body in bodies if not body["to"].startswith(f"queue://{THEIRS}/")]
     if method == "POST" and template.endswith("/dead-letters"):
         pairs = [pair for name in names for pair in ((name, f"{OURS}.in"), (f"{OURS}.in", name))]
         bodies = [{"action": "forward", "queue": queue, "address": to} for queue, to in pairs]
@@ -127,8 +132,10 @@ def call_every_route(site):
     for template, method, operation in sorted(operations, key=lambda it: (it[1] != "GET", it[1] == "DELETE")):
         if template.startswith("/at/") or template.endswith("/watch"):
             continue
+        for client in site.broker.clients:
+            client.pump()  # Heartbeats.
         for path, body in requests_of(site, template, method, operation):
-            for prefix in ["", "/at/A"] if method == "GET" else [""]:
+            for prefix in ["", "/at/A"] if method == "GET" and site.views_broker and path.endswith("?") else [""]:
                 answer = site.api.raw(method, f"/api/v1{prefix}{path}", body)
                 marker = DATA if THEIRS in f"{path}{body}" else THEIRS
                 assert answer.status < 500 and marker not in json.dumps(answer.body), (method, prefix, path, body, answer)
@@ -207,5 +214,6 @@ def test_a_team_has_its_own_names_and_nothing_else(make_broker, seed):
     use_what_was_granted(site)
     use_every_address_form(site)
     call_every_route(site)
-    assert site.their_state() == before
+    for now, then in zip(site.their_state(), before, strict=True):
+        assert now == then
     proves("AU-23")

@@ -1,6 +1,10 @@
-"""A connection has the permissions of its own token."""
+"""A connection has the permissions of its own token. The token forms of common issuers are accepted."""
 
+import base64
 import json
+import socket
+import urllib.parse
+import urllib.request
 
 import pytest
 
@@ -107,3 +111,36 @@ def test_a_narrow_token_resumes_a_subscription_without_the_backlog_of_a_wide_one
     _, receiver = subscribe("read")
     publish(site, "news/secret", "news/open")
     assert receiver.receive().body == "news/open"
+
+
+@pytest.mark.parametrize("alg", ["RS256", "ES512"])
+def test_the_claims_and_the_signature_are_checked(site, issuer, alg):
+    adfs = issuer.pages["openid-configuration"]["access_token_issuer"] = f"{issuer.url}/adfs/services/trust"
+    for claims in ({}, {"aud": ["other", "postroad"]}, {"iss": adfs}, {"nbf": 1}):
+        assert status(site, issuer.token("ops", alg=alg, **claims)) == 200, claims
+    for claims in ({"aud": "other"}, {"aud": None}, {"iss": "other"}, {"iss": None}, {"exp": 1}, {"exp": None}, {"nbf": 2**40}):
+        assert status(site, issuer.token("ops", alg=alg, **claims)) == 401, claims
+    forged = issuer.token("ops", alg=alg).rsplit(".", 1)[0] + "." + issuer.token(alg=alg).rsplit(".", 1)[1]
+    assert status(site, forged) == 401
+
+
+def test_the_console_takes_groups_from_an_access_token_with_another_subject(site, issuer):
+    home, browser = site.api.root, urllib.request.build_opener(urllib.request.HTTPCookieProcessor())
+    page = json.load(browser.open(urllib.request.Request(f"{home}/api/v1/session/openid", b"", {"Origin": home})))["url"]
+    asked = dict(urllib.parse.parse_qsl(page.split("?")[1]))
+    identity = issuer.token(aud="console", sub="00u1", nonce=asked["nonce"])
+    issuer.pages["token"] = {"id_token": identity, "access_token": issuer.token("ops", sub="jo@example.com")}
+    browser.open(f"{asked['redirect_uri']}?code=1&state={asked['state']}")
+    assert browser.open(f"{home}/api/v1/users").status == 200
+
+
+def test_the_proxy_is_used_for_an_issuer_without_a_direct_connection(make_broker, issuer):
+    proxy = f'[proxy]\nurl = "{issuer.url}"\nuser = "jo"\npassword = "p@ss"\n'
+    assert status(make_broker(ROOT + issuer.table + proxy), issuer.token("ops")) == 200
+    with socket.socket() as closed:
+        closed.bind(("127.0.0.1", 0))
+        issuer.announce(closed.getsockname()[1])
+        assert status(make_broker(ROOT + issuer.table + proxy + 'except = ["127.0.0.1"]'), issuer.token("ops")) == 503
+        assert issuer.tunnels == []
+        assert status(make_broker(ROOT + issuer.table + proxy), issuer.token("ops")) == 200
+    assert set(issuer.tunnels) == {"Basic " + base64.b64encode(b"jo:p@ss").decode()}

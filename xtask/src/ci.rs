@@ -67,6 +67,7 @@ const LONG: Lane = &[
     stage("releases", releases::run),
     stage("imports", interop::imports),
     stage("bridges", interop::bridges),
+    stage("active directory", interop::active_directory),
     stage("mixed networks", |workspace, report| interop::neighbours(workspace, "long", report)),
     stage("many queues", interop::many_queues),
     stage("attacks", |workspace, report| interop::attacks(workspace, &[], report)),

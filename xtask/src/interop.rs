@@ -63,6 +63,13 @@ pub(crate) fn bridges(workspace: &Workspace, report: &mut Report) -> Result<(), 
     report.suite("bridges", Runner::Pytest, &mut pytest)
 }
 
+/// Logins against Samba as an Active Directory.
+pub(crate) fn active_directory(workspace: &Workspace, report: &mut Report) -> Result<(), String> {
+    crate::setup::install(crate::setup::SAMBA)?;
+    let mut pytest = Suites::prepare(workspace, false)?.pytest("python")?;
+    report.suite("active directory", Runner::Pytest, pytest.arg("long_active_directory.py"))
+}
+
 /// Links to real ActiveMQ brokers, and their drain: the tests with these marks.
 pub(crate) fn neighbours(workspace: &Workspace, marks: &str, report: &mut Report) -> Result<(), String> {
     let mut pytest = Suites::prepare(workspace, false)?.pytest("neighbours")?;

@@ -38,6 +38,14 @@ const NEEDS: &[(&str, &str)] = &[
     ("chromium", HAS_BROWSER),
 ];
 
+/// The packages of a Samba domain controller, which only `ci --long` needs.
+pub(crate) const SAMBA: &[(&str, &str)] = &[
+    ("samba", "test -x /usr/sbin/samba"),
+    ("samba-ad-provision", "test -d /usr/share/samba/setup/ad-schema"),
+    ("samba-dsdb-modules", "ls /usr/lib/*/samba/ldb/samba_dsdb.so"),
+    ("samba-vfs-modules", "ls /usr/lib/*/samba/vfs/acl_xattr.so"),
+];
+
 /// Chromium has several names.
 pub(crate) const HAS_BROWSER: &str =
     "test -n \"$CHROMIUM\" || command -v chromium || command -v chromium-browser || command -v google-chrome";
@@ -52,7 +60,12 @@ pub(crate) fn run() -> Result<(), String> {
             run::must(Command::new("rustup").args(["component", "add", component]))?;
         }
     }
-    let packages = missing(NEEDS);
+    install(NEEDS)
+}
+
+/// Installs the packages whose probes fail.
+pub(crate) fn install(needs: &[(&str, &str)]) -> Result<(), String> {
+    let packages = missing(needs);
     if packages.is_empty() {
         println!("set-up: this machine has everything that the tests need");
         return Ok(());
@@ -83,7 +96,11 @@ pub(crate) fn run() -> Result<(), String> {
         let words = [as_root, &["systemctl", "disable", "--now", "mosquitto"]].concat();
         run::status(Command::new(words[0]).args(&words[1..]))?;
     }
-    match missing(NEEDS).join(" ") {
+    if packages.contains(&"samba") && std::path::Path::new("/run/systemd/system").exists() {
+        let words = [as_root, &["systemctl", "disable", "--now", "smbd", "nmbd"]].concat();
+        run::status(Command::new(words[0]).args(&words[1..]))?;
+    }
+    match missing(needs).join(" ") {
         names if names.is_empty() => Ok(()),
         names => Err(format!("these packages could not be installed: {names}")),
     }

@@ -14,6 +14,8 @@ pub enum Resource<'a> {
     Queue(&'a str),
     /// One topic or channel.
     Topic(&'a str),
+    /// A deleted channel that can be undeleted. Entries for its name still apply.
+    DeletedChannel(&'a str),
     /// Every topic that a filter matches.
     Filter(&'a str),
 }
@@ -65,6 +67,11 @@ impl<C: Catalog> Policy<'_, C> {
         match resource {
             Resource::Broker => self.entries.may(self.person, right, [On::Broker]),
             Resource::Queue(name) => self.for_queue(right, name),
+            Resource::DeletedChannel(name) => {
+                let own = self.catalog.string_of(name).is_none().then(|| On::Topic(name.to_owned()));
+                let above = way_of_topic(self.entries, self.catalog, self.person.user, name);
+                self.entries.may(self.person, right, own.into_iter().chain(above))
+            }
             Resource::Filter(filter) if has_wildcards(filter) => self.for_filter(right, filter),
             Resource::Topic(topic) | Resource::Filter(topic) => self.for_topic(right, topic),
         }

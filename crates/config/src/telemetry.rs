@@ -11,11 +11,13 @@ pub struct LogSettings {
     pub format: LogFormat,
     /// The address to which notices are sent as messages.
     pub notices: Option<String>,
+    /// The address to which audit records are sent as messages.
+    pub audit: Option<String>,
 }
 
 impl Default for LogSettings {
     fn default() -> Self {
-        Self { level: LogLevel::Info, format: LogFormat::Text, notices: None }
+        Self { level: LogLevel::Info, format: LogFormat::Text, notices: None, audit: None }
     }
 }
 

@@ -12,6 +12,7 @@
 //! `define` (the configuration's definitions), `cluster` (a member of a cluster), `files` (open files), `link_files` (secrets of invitations),
 //! `stats` (the table of statistics and alarms), `observe` (histograms and traces), [`logging`], [`http`] (REST).
 
+mod audit;
 mod auth;
 mod clock;
 mod cluster;

@@ -310,11 +310,12 @@ pub(super) fn at_least_one(table: &mut Table<'_>, key: &'static str) -> Option<u
 pub(super) fn log(mut table: Table<'_>, log: &mut LogSettings) {
     set(&mut log.level, table.word("level"));
     set(&mut log.format, table.word("format"));
-    if let Some(address) = table.text("notices") {
+    for (key, setting) in [("notices", &mut log.notices), ("audit", &mut log.audit)] {
+        let Some(address) = table.text(key) else { continue };
         if let Err(refusal) = Address::parse(&address.value, None) {
-            table.bad_value("notices", address.span, "is no address", &refusal.message);
+            table.bad_value(key, address.span, "is no address", &refusal.message);
         }
-        log.notices = Some(address.value);
+        *setting = Some(address.value);
     }
     table.finish();
 }

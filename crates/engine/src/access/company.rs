@@ -16,7 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The prefix of users who log in with a token.
 const TOKEN_USER: &str = "oauth:";
 /// Cluster members below this level would take a token's principal for another user.
-const PRINCIPAL_LEVEL: u8 = 2;
+const PRINCIPAL_LEVEL: u8 = 3;
 const DAY_MS: u64 = 24 * 3_600_000;
 /// A user who has nothing at this broker is forgotten so long after its last login. No login of the console lasts that long.
 const KEPT_MS: u64 = 7 * DAY_MS;

@@ -93,6 +93,8 @@ pub(crate) enum Subject {
     Topic(String),
     /// Every topic of a filter or channel.
     Topics(String),
+    /// A channel that can be undeleted.
+    DeletedChannel(String),
     /// At least one resource.
     Any,
     /// The broker.
@@ -107,7 +109,7 @@ impl Subject {
         match self {
             Self::Queue(name) => format!("queue '{name}'"),
             Self::Topic(name) if name.is_empty() => "all topics".to_owned(),
-            Self::Topic(name) | Self::Topics(name) => format!("topic '{name}'"),
+            Self::Topic(name) | Self::Topics(name) | Self::DeletedChannel(name) => format!("topic '{name}'"),
             Self::Broker | Self::Any => "this broker".to_owned(),
             Self::Temporary(to) => format!("the temporary destination '{}'", to.name),
         }
@@ -257,7 +259,7 @@ impl State {
         let topic = match subject {
             Subject::Queue(name) => return way_of_queue(name).collect(),
             Subject::Broker | Subject::Any => return vec![On::Broker],
-            Subject::Topic(topic) | Subject::Topics(topic) => topic,
+            Subject::Topic(topic) | Subject::Topics(topic) | Subject::DeletedChannel(topic) => topic,
             Subject::Temporary(to) if to.is_topic => &to.name,
             Subject::Temporary(to) => return way_of_queue(&to.name).collect(),
         };
@@ -276,6 +278,7 @@ impl State {
             Subject::Queue(name) => policy.decide(right, Resource::Queue(name)),
             Subject::Topic(topic) => policy.decide(right, Resource::Topic(topic)),
             Subject::Topics(filter) => policy.decide(right, Resource::channel(filter)),
+            Subject::DeletedChannel(name) => policy.decide(right, Resource::DeletedChannel(name)),
             Subject::Broker => policy.decide(right, Resource::Broker),
             Subject::Any => Verdict { allowed: policy.allows_any(right), entry: None },
             Subject::Temporary(_) => self.verdict_of(policy.person, right, subject),
@@ -378,10 +381,11 @@ impl State {
             return Ok(());
         }
         let name = Address::parse(to, Some(Kind::Queue)).map_or_else(|_| to.clone(), |address| address.name);
-        let queue = match replies::is_temporary(&name) {
-            true => self.temporary_subject(&name, to.rsplit_once('@').map(|(_, broker)| broker)),
-            false => Subject::Queue(name),
-        };
+        if replies::is_temporary(&name) {
+            // It was checked at the start. The request that allowed it may be forgotten by now.
+            return Ok(());
+        }
+        let queue = Subject::Queue(name);
         if self.verdict(user, Right::Send, &queue).entry.is_none()
             && self.verdict(user, Right::Manage, &queue).allowed
         {

@@ -204,13 +204,17 @@ impl Operator<'_> {
     fn deleted(&self, number: u64, new_name: Option<&str>) -> Checked {
         let deleted = deleted::find(self.state, number)?;
         let kind = if deleted.is_queue() { StoreKind::Queue } else { StoreKind::Channel };
-        let subject = store(kind, &deleted.name);
+        let subject = match kind {
+            StoreKind::Queue => store(kind, &deleted.name),
+            StoreKind::Channel => Subject::DeletedChannel(deleted.name.to_string()),
+        };
         if !self.verdict(Manage, &subject).allowed {
             // The usual refusal would reveal the name.
             let text = format!("deleted store {number} needs the permission 'manage' for its name");
             return Err(Refusal::new(Code::NotAuthorized, number.to_string(), text));
         }
-        let Some(renamed) = new_name.map(|name| store(kind, name)).filter(|it| *it != subject) else {
+        let Some(renamed) = new_name.filter(|name| **name != *deleted.name).map(|name| store(kind, name))
+        else {
             return Ok(());
         };
         self.need_either(Receive, Browse, &subject)?;

@@ -1,6 +1,6 @@
 //! `postroad user`: who may log in.
 
-use super::api::{Api, ApiArgs, read};
+use super::api::{Api, ApiArgs, Path, read};
 use super::define::{Kind, Name, Pattern};
 use super::failure::{Failure, Outcome};
 use super::print::{self, cell};
@@ -48,6 +48,12 @@ enum Verb {
         /// Make a new password, and print it
         #[arg(long, conflicts_with = "password_file")]
         new_password: bool,
+    },
+    /// Change your own password
+    Password {
+        /// The file that holds the new password; - for standard input
+        #[arg(long, value_name = "FILE")]
+        password_file: PathBuf,
     },
     /// Show one
     #[command(visible_alias = "info")]
@@ -103,7 +109,7 @@ impl UserCommand {
     }
 
     fn perform(self) -> Outcome {
-        let api = self.api.connect()?;
+        let api = self.api.clone().connect()?;
         match self.verb {
             Verb::Create { name, settings } => {
                 if api.find(&USER.path(&name))?.is_some() {
@@ -125,6 +131,21 @@ impl UserCommand {
                     body.insert("password".to_owned(), Value::Null);
                 }
                 told(&api, &api.patch(&USER.path(&name), body)?.body, "altered")
+            }
+            Verb::Password { password_file } => {
+                let settings = Settings {
+                    groups: None,
+                    brokers: None,
+                    certificate: None,
+                    password_file: Some(password_file),
+                };
+                let mut body = settings.said()?;
+                let current = self.api.into_target()?.password.ok_or_else(|| {
+                    Failure::usage("your current password is needed")
+                        .with_advice("set POSTROAD_PASSWORD, or give --login-password-file")
+                })?;
+                body.insert("current".to_owned(), current.into());
+                told(&api, &api.put(&Path::of("session").word("password"), body)?.body, "altered")
             }
             Verb::Show(name) => USER.show(&api, &name),
             Verb::List(pattern) => USER.list(&api, &pattern),

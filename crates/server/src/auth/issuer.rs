@@ -1,6 +1,8 @@
 //! An issuer of OAuth 2 tokens: its discovery document, its keys, and the check of a JWT against them (LGN-2).
 
 use super::company::{Account, Denied, Loaded, mark_of};
+use super::es512;
+use super::issuer_client::IssuerClient;
 use super::login::since_1970;
 use jsonwebtoken::errors::ErrorKind;
 use jsonwebtoken::jwk::{Jwk, PublicKeyUse};
@@ -30,7 +32,7 @@ pub(crate) struct Issuer {
     pub(super) loaded: Loaded<OauthSettings>,
     /// Changes with the settings that say who somebody is. Those that an operator changes in an outage end no login.
     pub(super) mark: u64,
-    agent: Agent,
+    pub(super) client: Arc<IssuerClient>,
     published: Mutex<Option<Arc<Published>>>,
     /// When the latest fetch began, and its result. One fetch runs at a time.
     fetching: tokio::sync::Mutex<Option<(Instant, Fetched)>>,
@@ -65,16 +67,15 @@ pub(super) fn is_token(password: &str) -> bool {
 
 impl Issuer {
     pub(super) fn new(loaded: Loaded<OauthSettings>) -> Self {
-        let agent = crate::web::agent(&loaded.trust(), Duration::from_millis(loaded.settings.timeout));
-        let agent =
-            agent.max_redirects(0).http_status_as_error(false).max_idle_connections(0).build().new_agent();
+        let client =
+            Arc::new(IssuerClient::new(loaded.trust(), Duration::from_millis(loaded.settings.timeout)));
         let mark = mark_of(&OauthSettings {
             scopes: Vec::new(),
             refresh_keys: 0,
             timeout: 0,
             ..loaded.settings.clone()
         });
-        Self { loaded, mark, agent, published: Mutex::default(), fetching: tokio::sync::Mutex::default() }
+        Self { loaded, mark, client, published: Mutex::default(), fetching: tokio::sync::Mutex::default() }
     }
 
     /// The user of an access token.
@@ -121,7 +122,7 @@ impl Issuer {
     /// The claims of a token that the issuer has signed for this audience, and that is valid now.
     pub(super) async fn verify(&self, token: &str, audience: &str) -> Result<Value, Denied> {
         let came = Instant::now();
-        let header = jsonwebtoken::decode_header(token).ok();
+        let header = jsonwebtoken::decode_header(token).ok().or_else(|| es512::header(token));
         let header =
             header.filter(|header| header.alg.family() != AlgorithmFamily::Hmac && header.crit.is_none());
         let header = header.ok_or(Denied::Refused("the token is no JWT that is signed with a public key"))?;
@@ -220,12 +221,12 @@ impl Issuer {
     pub(super) async fn call<T: DeserializeOwned + Send + 'static>(
         &self,
         url: &str,
-        send: impl FnOnce(&Agent, &str) -> Result<Response<Body>, ureq::Error> + Send + 'static,
+        send: impl Fn(&Agent, &str) -> Result<Response<Body>, ureq::Error> + Send + 'static,
     ) -> Result<T, Denied> {
         self.check_endpoint(url)?;
-        let (agent, address) = (self.agent.clone(), url.to_owned());
+        let (client, address) = (Arc::clone(&self.client), url.to_owned());
         let call = move || {
-            let mut answer = send(&agent, &address).map_err(|error| error.to_string())?;
+            let mut answer = client.call(&address, send)?;
             let body = answer.body_mut().with_config().limit(LONGEST_ANSWER).read_to_vec();
             let body = body.map_err(|error| error.to_string())?;
             if !answer.status().is_success() {
@@ -247,8 +248,12 @@ impl Published {
             key.family() == header.alg.family() && (header.kid.is_none() || *id == header.kid)
         };
         self.keys.iter().filter(fits).find_map(|(_, key)| {
-            let error = match jsonwebtoken::decode(token, key, validation) {
-                Ok(token) => return Some(Ok(token.claims)),
+            let decoded = match es512::header(token) {
+                Some(_) => es512::decode(token, key, validation),
+                None => jsonwebtoken::decode(token, key, validation).map(|token| token.claims),
+            };
+            let error = match decoded {
+                Ok(claims) => return Some(Ok(claims)),
                 Err(error) => error,
             };
             Some(Err(Denied::Refused(match error.kind() {

@@ -6,7 +6,7 @@ use crate::auth::issuer::is_token;
 use crate::auth::passwords::{Code, Password};
 use crate::auth::throttle::Guesses;
 use crate::http::AdminHandle;
-use postroad_config::{Config, Protocol, SecurityMode};
+use postroad_config::{Config, Protocol, ProxySettings, SecurityMode};
 use postroad_model::definition::UserSettings;
 use postroad_tls::Revocations;
 use std::collections::{BTreeMap, BTreeSet};
@@ -248,6 +248,8 @@ pub struct Logins {
     comparing: Arc<Mutex<Duration>>,
     /// The engine, which keeps the groups of company users.
     pub(super) engine: Option<AdminHandle>,
+    /// This machine's `[proxy]`, for the issuer.
+    proxy: Option<Arc<ProxySettings>>,
 }
 
 /// Users whose invitation was accepted, until that is kept.
@@ -273,12 +275,13 @@ impl Logins {
             accepted: Arc::default(),
             comparing: Arc::default(),
             engine: None,
+            proxy: None,
         }
     }
 
     /// The same logins for a running broker.
-    pub(crate) fn with_engine(self, engine: AdminHandle) -> Self {
-        Self { engine: Some(engine), ..self }
+    pub(crate) fn with_engine(self, engine: AdminHandle, proxy: Option<ProxySettings>) -> Self {
+        Self { engine: Some(engine), proxy: proxy.map(Arc::new), ..self }
     }
 
     /// Whether the file or an operator has made a user of this name.
@@ -288,7 +291,11 @@ impl Logins {
 
     /// The directory and the issuer. Where everybody is let in, none is asked.
     pub(super) fn company(&self) -> Company {
-        if self.open { Company::default() } else { self.users.borrow().company.clone() }
+        let company = if self.open { Company::default() } else { self.users.borrow().company.clone() };
+        if let Some((issuer, proxy)) = company.issuer.as_ref().zip(self.proxy.as_ref()) {
+            issuer.client.offer_proxy(proxy);
+        }
+        company
     }
 
     /// Whether everybody is let in.

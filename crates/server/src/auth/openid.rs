@@ -117,7 +117,7 @@ impl Issuer {
             login
                 .iter()
                 .fold(agent.post(url), |post, login| post.header("authorization", login))
-                .send_form(form)
+                .send_form(form.clone())
         });
         let Tokens { id_token, access_token } = exchange.await?;
         let mut claims = self.verify(&id_token, client).await?;
@@ -143,7 +143,7 @@ impl Issuer {
         {
             let bearer = format!("Bearer {access_token}");
             let more =
-                self.call(endpoint, move |agent, url| agent.get(url).header("authorization", bearer).call());
+                self.call(endpoint, move |agent, url| agent.get(url).header("authorization", &bearer).call());
             let more: Value = more.await?;
             if more["sub"] != claims["sub"] {
                 return Err(Denied::Refused("the issuer describes another user than the ID token"));

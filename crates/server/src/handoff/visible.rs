@@ -2,10 +2,10 @@
 
 use postroad_access::{Resource, Visibility};
 use postroad_api::{
-    Counts, DefinitionView, DemandView, EndCount, InterestRequest, JoinView, Request, Response, StoreKind,
-    TopicRequest,
+    Counts, DefinitionView, DemandView, EndCount, InterestRequest, JoinView, ObjectView, Request, Response,
+    StoreKind, TopicRequest,
 };
-use postroad_model::definition::{Definition, Noun};
+use postroad_model::definition::{Definition, Noun, topics_of_queue};
 use postroad_model::refusal::{Code, Refusal};
 use std::sync::Arc;
 
@@ -49,9 +49,14 @@ impl Visible {
         self.channel(&join.settings.source) && self.address(&join.settings.destination)
     }
 
+    pub(crate) fn object(&self, object: &ObjectView) -> bool {
+        let fills_visible = |to: &str| topics_of_queue(to).is_some() || self.address(to);
+        self.channel(&object.channel) && object.settings.topics.iter().all(|topics| fills_visible(&topics.to))
+    }
+
     /// A producer or consumer of a client.
     pub(crate) fn end(&self, end: &EndCount) -> bool {
-        end.kind.zip(end.store.as_ref()).map_or_else(|| self.broker(), |(kind, name)| self.store(kind, name))
+        end.kind.zip(end.store.as_ref()).map_or(self.is_all(), |(kind, name)| self.store(kind, name))
     }
 
     /// Notices are free text, so a caller who may not view everything gets only its own changes.
@@ -119,7 +124,8 @@ impl Visible {
             R::Join(join) => return refuse_unless(self.join(join), &join.name),
             R::Definition(view) => return refuse_unless(self.filter_definition(view), &view.name),
             R::Stores { items } => items.retain(|it| self.store(it.kind, &it.name)),
-            R::Objects { items } => items.retain(|it| self.channel(&it.channel)),
+            R::Objects { items } => items.retain(|it| self.object(it)),
+            R::Object(object) => return refuse_unless(self.object(object), &object.name),
             R::Joins { items } => items.retain(|it| self.join(it)),
             R::Definitions { items } => items.retain_mut(|it| self.filter_definition(it)),
             R::Topics { items, .. } => items.retain(|it| self.channel(&it.topic)),
@@ -132,7 +138,10 @@ impl Visible {
             R::Differences { items, .. } => items.retain(|it| self.named(it.noun, &it.name)),
             R::ConfiguredThings { items } => items.retain(|(noun, name)| self.named(*noun, name)),
             R::Publications { items, .. } => items.retain(|it| self.channel(&it.topic)),
-            R::Kept { items } => items.retain(|it| self.store(it.kind, &it.name)),
+            R::Kept { items } => items.retain(|it| match it.kind {
+                StoreKind::Queue => self.queue(&it.name),
+                StoreKind::Channel => self.sees(Resource::DeletedChannel(&it.name)),
+            }),
             R::Transactions { items } => items.retain(|it| it.destinations.iter().all(|to| self.address(to))),
             R::Counted(Counts::Stores(items)) => items.retain(|it| self.store(it.kind, &it.name)),
             R::Counted(Counts::Clients(_) | Counts::Stranded(_)) => {
@@ -145,7 +154,7 @@ impl Visible {
                 status.unserved.retain(|queue| self.queue(queue));
             }
             // The engine has checked the resource that these are about.
-            R::Store(_) | R::Object(_) | R::Events { .. } | R::Scheduled { .. } | R::Body(_) => {}
+            R::Store(_) | R::Events { .. } | R::Scheduled { .. } | R::Body(_) => {}
             R::Right(_) | R::Explained(_) | R::Traced { .. } | R::Routes { .. } | R::ExplainedInterest(_) => {
             }
             // These name no other destination.

@@ -147,7 +147,7 @@ impl AsRef<[u8]> for Sent {
 
 impl IntoResponse for Large {
     fn into_response(self) -> Response {
-        let Self { mut json, next, total, place, .. } = self;
+        let Self { mut json, next, total, place, items } = self;
         let next = next.map(|next| format!(r#","next":{}"#, Value::from(next))).unwrap_or_default();
         let total = total.map(|total| format!(r#","total":{total}"#)).unwrap_or_default();
         json.extend_from_slice(format!("]{next}{total}}}").as_bytes());
@@ -155,7 +155,8 @@ impl IntoResponse for Large {
             Some(place) => Bytes::from_owner(Sent { bytes: json.into(), _room: place }),
             None => Bytes::from(json),
         };
-        ([(header::CONTENT_TYPE, "application/json")], body).into_response()
+        ([(header::CONTENT_TYPE, "application/json")], axum::Extension(super::gate::Items(items)), body)
+            .into_response()
     }
 }
 

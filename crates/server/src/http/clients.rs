@@ -71,9 +71,9 @@ fn ends(line: &ClientLine, visible: &Visible) -> Vec<EndCount> {
     line.count.ends.iter().filter(|end| visible.end(end)).cloned().collect()
 }
 
-/// A client is visible through its producers and consumers. One without any belongs to the broker.
+/// A client is visible through its producers and consumers.
 pub(super) fn is_visible(line: &ClientLine, visible: &Visible) -> bool {
-    line.count.ends.iter().any(|end| visible.end(end)) || (line.count.ends.is_empty() && visible.broker())
+    visible.is_all() || line.count.ends.iter().any(|end| visible.end(end))
 }
 
 /// Whether a client has to do with a queue or channel.

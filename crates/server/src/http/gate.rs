@@ -5,16 +5,21 @@ use super::body::{Noted, Said};
 use super::errors::{ApiError, ApiResult};
 use super::remote::FromAfar;
 use super::rights::{self, Redaction, Subject};
+use super::routes::rights_for;
+use crate::audit::{Kind, Record};
 use crate::auth::login::Caller;
 use crate::handoff::visible::Visible;
+use axum::body::to_bytes;
 use axum::extract::rejection::RawPathParamsRejection;
 use axum::extract::{RawPathParams, Request, State};
 use axum::http::Method;
 use axum::middleware::Next;
 use axum::response::Response;
-use postroad_api::{Notice, RightOn, Severity};
+use postroad_api::{Notice, RightOn};
 use postroad_model::definition::Right;
+use postroad_model::percent::percent_decoded;
 use postroad_model::refusal::Code;
+use serde_json::Value;
 use std::sync::Arc;
 
 /// A route's row in the table.
@@ -43,16 +48,21 @@ pub(super) async fn permit(
         return Err(ApiError::bad_value("query", "dry_run", "this request has no dry run"));
     }
     let _turn = if gate.takes_turns { Some(gate.app.info.answers.turn().await?) } else { None };
-    if gate.right != Right::Manage || is_dry || request.method() == Method::GET {
+    let Some(kind) = gate.audited_as(request.method(), &path).filter(|_| !is_dry) else {
         return Ok(redaction.apply(&path, next.run(request).await).await);
-    }
+    };
     let mut text = gate.does.to_string();
     // The handler refuses names that are no text.
     for (name, value) in names.iter().flat_map(RawPathParams::iter) {
         text = text.replace(&format!("{{{name}}}"), value);
     }
-    // A task of its own: a caller who hangs up must not leave a change half made, or without its notice.
-    let response = tokio::spawn(gate.clone().change(text, request, next)).await?;
+    let mut record = Record::new(kind, request.extensions().get(), text, percent_decoded(&path));
+    if let Some(from_afar) = request.extensions().get::<FromAfar>() {
+        record.user.clone_from(&from_afar.user);
+    }
+    let recorded = run_recorded(gate.app.clone(), record, request, next);
+    // A task of its own: a caller who hangs up must not leave a change half made, or without its record.
+    let response = if kind == Kind::Read { recorded.await? } else { tokio::spawn(recorded).await?? };
     Ok(redaction.apply(&path, response).await)
 }
 
@@ -85,28 +95,70 @@ impl Gate {
         Ok(redaction)
     }
 
-    async fn change(self, mut text: String, mut request: Request, next: Next) -> Response {
-        let caller = request.extensions().get::<Caller>().cloned();
-        let from_afar = request.extensions().get::<FromAfar>().map(|it| it.user.clone());
-        let by = from_afar.or_else(|| Some(caller.as_ref()?.user.clone()));
-        let said = Said::default();
-        request.extensions_mut().insert(said.clone());
-        let response = next.run(request).await;
-        if response.status().is_success() {
-            let noted = response.extensions().get::<Noted>().map(|Noted(text)| text.as_str());
-            if let Some(said) = noted.or_else(|| said.get()) {
-                text = format!("{text}: {said}");
-            }
-            note_change(&self.app, by, caller.as_ref(), text);
+    fn audited_as(&self, method: &Method, path: &str) -> Option<Kind> {
+        let reads_remotely = || {
+            let remote = path.strip_prefix("at/").and_then(|rest| rest.split_once('/'));
+            remote.is_some_and(|(_, path)| {
+                rights_for("GET", path).iter().any(|(right, _)| *right != Right::View)
+            })
+        };
+        match self.right {
+            _ if self.subject == Subject::Message => Some(Kind::Send),
+            Right::Manage if !method.is_safe() => Some(Kind::Change),
+            Right::Manage | Right::Browse => Some(Kind::Read),
+            _ => reads_remotely().then_some(Kind::Read),
         }
-        response
     }
 }
 
-pub(super) fn note_change(app: &App, by: Option<String>, caller: Option<&Caller>, text: String) {
-    let by = by.unwrap_or_else(|| "an operator".to_owned());
-    let peer = caller.map(|caller| caller.via.peer.to_string()).unwrap_or_default();
-    tracing::info!(user = by, peer, change = text, "an operator changed something");
-    let (time, code, severity) = (app.info.statistics.now(), "CHANGED".into(), Severity::Info);
-    app.info.statistics.table().note(Notice { time, code, severity, by, text, ..Notice::default() });
+/// The number of items in a response.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Items(pub(super) usize);
+
+/// Runs a handler, and records its success before the caller gets the response.
+async fn run_recorded(app: App, mut record: Record, mut request: Request, next: Next) -> ApiResult<Response> {
+    let said = Said::default();
+    request.extensions_mut().insert(said.clone());
+    let (parts, mut body) = next.run(request).await.into_parts();
+    if !parts.status.is_success() {
+        return Ok(Response::from_parts(parts, body));
+    }
+    if let Some(detail) = parts.extensions.get().map(|Noted(text)| text.as_str()).or_else(|| said.get()) {
+        record.action = format!("{}: {detail}", record.action);
+    }
+    record.count = match record.kind {
+        Kind::Send => Some(1),
+        Kind::Read => parts.extensions.get().map(|Items(items)| *items as u64),
+        Kind::Change => {
+            let bytes = to_bytes(body, usize::MAX).await.map_err(|_| ApiError::internal())?;
+            let result: Value = serde_json::from_slice(&bytes).unwrap_or_default();
+            body = bytes.into();
+            ["purged", "resent", "discarded"].iter().find_map(|member| result[member].as_u64())
+        }
+    };
+    note(&app, record).await;
+    Ok(Response::from_parts(parts, body))
+}
+
+/// Writes an audit record. Only a change also appears in Activity.
+pub(super) async fn note(app: &App, record: Record) {
+    let Record { kind, user, peer, action, count, .. } = &record;
+    if *kind != Kind::Read {
+        tracing::info!(user, peer, change = action, count, "an operator changed something");
+    }
+    if *kind == Kind::Change {
+        let time = app.info.statistics.now();
+        let notice = Notice {
+            time,
+            code: "CHANGED".into(),
+            by: user.clone(),
+            text: action.clone(),
+            ..Notice::default()
+        };
+        app.info.statistics.table().note(notice);
+    }
+    match kind {
+        Kind::Send => app.info.audit.submit(record),
+        Kind::Change | Kind::Read => app.info.audit.write(record).await,
+    }
 }

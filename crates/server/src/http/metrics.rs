@@ -233,9 +233,8 @@ impl Page {
         // Clients with random ids would leave new series with each connection.
         let lasting =
             details.objects.iter().filter(|object| object.settings.persistent || object.owner == "native");
-        let objects = &choice.among(lasting.filter(|it| visible.channel(&it.channel)), |object| {
-            (&object.channel, object.backlog)
-        });
+        let objects = &choice
+            .among(lasting.filter(|it| visible.object(it)), |object| (&object.channel, object.backlog));
         let interest = &choice
             .among(details.interest.iter().filter(|it| visible.channel(&it.0)), |(channel, to)| {
                 (channel, to.waiting)

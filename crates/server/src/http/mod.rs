@@ -116,6 +116,8 @@ pub struct ServerInfo {
     pub(crate) compatibility: Compatibility,
     /// The table of statistics.
     pub(crate) statistics: Statistics,
+    /// The audit log.
+    pub(crate) audit: crate::audit::Audit,
     /// Its disk and memory.
     pub(crate) machine: crate::stats::Machine,
     /// Facts about the other brokers.
@@ -144,6 +146,7 @@ impl ServerInfo {
             defaults: Arc::default(),
             any_host: false,
             compatibility: Compatibility::default(),
+            audit: crate::audit::Audit::default(),
             statistics: Statistics::default(),
             machine: crate::stats::Machine::default(),
             network: Arc::default(),

@@ -40,6 +40,11 @@ pub(super) fn object(view: &ObjectView) -> Value {
     let mut members = members(view);
     members.extend(show(&view.settings));
     members.remove("earlier");
+    if let Some(Value::String(principal)) =
+        members.get_mut("topics").and_then(|topics| topics.get_mut("user"))
+    {
+        principal.truncate(postroad_model::login::user_name(principal).len());
+    }
     let attached = members.insert("consumers".to_owned(), view.consumers.len().into());
     members.insert("attached_consumers".to_owned(), attached.unwrap_or_default());
     Value::Object(members)

@@ -8,6 +8,7 @@ use super::errors::{ApiError, ApiResult};
 use super::paging::{PageParams, add};
 use super::settings::{drop_name, settings};
 use super::shapes;
+use crate::audit::{Kind, Record};
 use crate::auth::login::{Caller, Listed, Logins, Users};
 use crate::auth::passwords::{keep, make};
 use crate::handoff::admin::{AdminError, AdminHandle, Change};
@@ -117,7 +118,11 @@ pub(super) async fn change_own_password(
         let held = change.read(ask::settings(caller.user.clone())).await?;
         define(&app, change, &caller.user, &held, members).await?;
         let text = format!("Change the password of user {}", caller.user);
-        super::gate::note_change(&app, Some(caller.user.clone()), Some(&caller), text);
+        super::gate::note(
+            &app,
+            Record::new(Kind::Change, Some(&caller), text, "session/password".to_owned()),
+        )
+        .await;
         Ok(Json(json!({ "name": caller.user })))
     });
     changed.await?

@@ -1,6 +1,7 @@
 //! One connection, of a client or a neighbour broker: a stream, a protocol adapter, and the way to the engine loop and back. Reading,
 //! writing, effects and time-outs go on side by side, so a peer that does not read never stops us from reading.
 
+use super::browsers::Browsers;
 use crate::auth::login::{Caller, Certified, LoginError, Logins, Users, Via};
 use crate::handoff::Input;
 use crate::handoff::mailbox::{Inbox, mailbox};
@@ -93,6 +94,7 @@ pub(crate) struct Connection<S> {
     login: Option<PendingLogin>,
     /// The user who has logged in.
     caller: Option<Arc<Caller>>,
+    browsers: Option<Box<Browsers>>,
     /// Ends when that login counts no more, and says why.
     removal: Option<Pin<Box<dyn Future<Output = &'static str> + Send>>>,
 }
@@ -227,6 +229,7 @@ impl<S: Stream> Connection<S> {
             arrival: arrival.map(Box::new),
             login: None,
             caller: None,
+            browsers: None,
             removal: None,
         }
     }
@@ -491,6 +494,9 @@ impl<S: Stream> Connection<S> {
 
     fn take_effects(&mut self, effects: impl IntoIterator<Item = Effect>) {
         for effect in effects {
+            if let Some(browsers) = &mut self.browsers {
+                browsers.effect(&effect);
+            }
             self.adapter.effect(effect, &mut self.commands);
         }
     }
@@ -542,18 +548,30 @@ impl<S: Stream> Connection<S> {
         self.adapter.shut_down(Farewell::Removed(&text), &mut self.commands);
     }
 
+    /// Connects under the login's principal, which adapters do not know, and follows browsers for the audit log.
+    fn attribute_commands(&mut self) {
+        let Some(caller) = &self.caller else { return };
+        for command in &mut self.commands {
+            match command {
+                Command::Connect { client, .. } if caller.is_of_company() => {
+                    caller.principal().clone_into(&mut client.user)
+                }
+                Command::OpenConsumer { spec, .. } if spec.browse && self.browsers.is_none() => {
+                    self.browsers = Some(Box::new(Browsers::new(&self.place.threads.audit, caller)));
+                }
+                _ => {}
+            }
+            if let Some(browsers) = &mut self.browsers {
+                browsers.command(command);
+            }
+        }
+    }
+
     fn send_commands(&mut self) {
         if !self.commands.is_empty() {
             // The first thing that the engine hears is that the client has opened.
             self.arrival = None;
-            if let Some(caller) = self.caller.as_ref().filter(|caller| caller.is_of_company()) {
-                // Adapters know only the user's name.
-                for command in &mut self.commands {
-                    if let Command::Connect { client, .. } = command {
-                        caller.principal().clone_into(&mut client.user);
-                    }
-                }
-            }
+            self.attribute_commands();
             let (commands, brake) = (std::mem::take(&mut self.commands), self.inbox.brake());
             self.place.threads.engine.send(Input::Commands { conn: self.conn, commands, brake });
         }

@@ -2,7 +2,8 @@
 
 mod balance;
 pub(crate) mod bridges;
-pub(crate) mod buffer;
+pub(crate) mod browsers;
+mod buffer;
 pub(crate) mod connection;
 pub(crate) mod dial;
 pub(crate) mod entrance;

@@ -2,6 +2,7 @@
 //! busy, connections move to further ones as `balance` says, with their sockets and adapters. A further thread starts with its
 //! first connection, so cores that are not needed cost no memory.
 
+use crate::audit::Audit;
 use crate::auth::login::Logins;
 use crate::clock::Clock;
 use crate::handoff::EngineHandle;
@@ -53,6 +54,7 @@ pub(crate) struct Threads {
     /// Milliseconds that a client may take nothing of what waits for it.
     pub(super) patience_ms: u64,
     pub(super) logins: Logins,
+    pub(super) audit: Audit,
     pub(super) engine: EngineHandle,
     pub(super) clock: Clock,
     /// Turns true when the broker stops.
@@ -112,7 +114,7 @@ impl Threads {
     /// As many as the limits say, or one for each core. The first one must run [`Threads::work`].
     pub(crate) fn new(
         limits: &LimitSettings,
-        (logins, engine): (Logins, EngineHandle),
+        (logins, audit, engine): (Logins, Audit, EngineHandle),
         clock: Clock,
         stop: watch::Receiver<bool>,
     ) -> (Arc<Self>, Pacer) {
@@ -135,6 +137,7 @@ impl Threads {
             further: Further::default(),
             patience_ms: if limits.idle_timeout == 0 { PATIENCE_MS } else { limits.idle_timeout },
             logins,
+            audit,
             engine,
             clock,
             stop,

@@ -3,6 +3,7 @@
 //! Start: read the journal, apply the configuration, bind every socket, and only then accept. Stop: tell the clients,
 //! finish what is on its way to the disk, mark the clean stop.
 
+use crate::audit::Audit;
 use crate::auth::login::{Logins, Users};
 use crate::clock::Clock;
 use crate::cluster::{Amendment, LeaderTasks, MemberGate};
@@ -166,13 +167,15 @@ impl Broker {
         let (admin, admin_inbox) = mpsc::channel(ADMIN_CALLS);
         let (admin, reloads) = AdminHandle::new(admin).with_reloads();
         admin.read_file(config, &applied);
-        let logins = Logins::new(config.security.mode, users).with_engine(admin.clone());
+        let logins =
+            Logins::new(config.security.mode, users).with_engine(admin.clone(), config.proxy.clone());
+        let (audit, audit_writer) = Audit::new(config);
         logins.know(made);
         certificates.guard(logins.clone());
         let (stop, stopped) = watch::channel(false);
         let transport = gate.as_ref().map(|gate| gate.transport().clone());
         let (threads, pacer) =
-            Threads::new(&config.limits, (logins.clone(), to_engine.clone()), clock, stopped);
+            Threads::new(&config.limits, (logins.clone(), audit.clone(), to_engine.clone()), clock, stopped);
         let further = threads.further();
         let reactor = Reactor::new(
             &with_compatibility(config, compatibility),
@@ -189,6 +192,7 @@ impl Broker {
             backups,
             reach,
             compatibility,
+            audit,
             ..server_info(config, logins.clone())
         };
         let loader = Loader::start(reader, to_engine.clone(), gate.clone()).map_err(ServeError::Thread)?;
@@ -199,7 +203,7 @@ impl Broker {
         let engine_task = EngineLoop::new(engine, writer, helpers, clock, inbox, admin_inbox, journal);
         let engine_task = engine_task.with_members(leader);
         let (report, ended) = oneshot::channel();
-        let operators = Operators { admin: admin.clone(), info, asked };
+        let operators = (Operators { admin: admin.clone(), info, asked }, audit_writer);
         let threads =
             spawn_threads(config, engine_thread, bound, engine_task, (reactor, dials), operators, report)?;
         tracing::info!(broker = %config.broker.name, %compatibility, frames = recovered.frames, took_ms = clock.mono(), "started");
@@ -417,7 +421,7 @@ fn spawn_threads(
     bound: Vec<Bound>,
     engine: EngineLoop,
     (reactor, dials): (Reactor, mpsc::UnboundedReceiver<Dial>),
-    operators: Operators,
+    (operators, audit): (Operators, crate::audit::Writer),
     report: oneshot::Sender<Result<(), EngineLoopError>>,
 ) -> Result<Vec<JoinHandle<()>>, ServeError> {
     let (http, others): (Vec<Bound>, Vec<Bound>) =
@@ -449,7 +453,8 @@ fn spawn_threads(
     threads.push(spawn("http", move || async move {
         let disk = tokio::task::spawn_local(disk);
         let notices = notices.pass_on(operators.admin.clone(), stop.clone());
-        tokio::join!(notices, serve_http(http, operators, certificates, sockets, stop));
+        let audit = audit.run(operators.admin.clone(), stop.clone());
+        tokio::join!(notices, audit, serve_http(http, operators, certificates, sockets, stop));
         disk.abort();
     })?);
     Ok(threads)

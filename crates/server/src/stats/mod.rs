@@ -22,7 +22,7 @@ pub(crate) use bridges::BridgeLine;
 pub(crate) use details::Details;
 pub(crate) use headline::{Situation, headline};
 pub(crate) use machine::{Machine, memory_limit, resident};
-pub(crate) use notices::Notices;
+pub(crate) use notices::{Notices, append_lines, json_message};
 pub(crate) use table::{ClientLine, LinkLine, StoreLine, Table};
 
 use crate::auth::certificates::Certificates;

@@ -120,20 +120,31 @@ fn older(file: &Path) -> PathBuf {
 }
 
 fn append(path: &Path, notices: &[Notice]) -> io::Result<()> {
+    let length = append_lines(path, notices)?.metadata()?.len();
+    if length >= FILE_BYTES { fs::rename(path, older(path)) } else { Ok(()) }
+}
+
+/// Appends items to a file of JSON Lines.
+pub(crate) fn append_lines(path: &Path, items: &[impl serde::Serialize]) -> io::Result<File> {
     let mut file = File::options().read(true).append(true).create(true).mode(0o600).open(path)?;
     let (length, mut last) = (file.metadata()?.len(), *b"\n");
     file.read_at(&mut last, length.saturating_sub(1))?;
     // A line that was cut must not spoil the next one.
     let mut lines = if last == *b"\n" { Vec::new() } else { b"\n".to_vec() };
-    notices.iter().try_for_each(|notice| writeln!(lines, "{}", json!(notice)))?;
+    items.iter().try_for_each(|item| writeln!(lines, "{}", json!(item)))?;
     file.write_all(&lines)?;
-    if length >= FILE_BYTES { fs::rename(path, older(path)) } else { Ok(()) }
+    Ok(file)
 }
 
 /// A notice as JSON, with properties for selectors.
 fn message(notice: &Notice) -> Vec<u8> {
-    let (members, mut properties) = (json!(notice), Map::default());
-    for name in ["code", "severity", "broker", "by"] {
+    json_message(&json!(notice), &["code", "severity", "broker", "by"])
+}
+
+/// A persistent message with a JSON body, and some of its members as properties.
+pub(crate) fn json_message(members: &serde_json::Value, selectable: &[&str]) -> Vec<u8> {
+    let mut properties = Map::default();
+    for &name in selectable {
         let text = members[name].as_str().unwrap_or_default();
         properties.insert(Value::String(name.to_owned()), Value::String(text.to_owned()));
     }

@@ -1,0 +1,164 @@
+//! The audit log: who changed, read, exported or purged what (AU-26).
+//!
+//! Changes have files of their own, so that no number of reads or sends rotates them out.
+
+use crate::auth::login::{Caller, since_1970};
+use crate::handoff::admin::{AdminError, AdminHandle};
+use crate::stats::{append_lines, json_message};
+use postroad_api::ask;
+use postroad_config::{Config, SecurityMode};
+use serde::Serialize;
+use serde_json::json;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+use std::{fs, io};
+use tokio::sync::{mpsc, oneshot, watch};
+
+/// Records that may wait for the disk.
+const BACKLOG: usize = 4_096;
+/// The size at which a file is rotated, and the number of rotated files.
+const FILE_BYTES: u64 = 8 << 20;
+const ROTATED: u32 = 4;
+/// How long the engine may take to store a batch. On a full disk it may never respond.
+const STORE_WITHIN: Duration = Duration::from_secs(4);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Kind {
+    Change,
+    Read,
+    Send,
+}
+
+/// One line of the log.
+#[derive(Clone, Debug, Serialize)]
+pub(crate) struct Record {
+    /// Milliseconds since 1970.
+    time: u64,
+    pub(crate) kind: Kind,
+    pub(crate) user: String,
+    /// The client's address; empty for a request that came over a link.
+    pub(crate) peer: String,
+    protocol: &'static str,
+    pub(crate) action: String,
+    /// The path of a request, or the address of a browser.
+    resource: String,
+    /// The number of messages.
+    pub(crate) count: Option<u64>,
+}
+
+impl Record {
+    pub(crate) fn new(kind: Kind, caller: Option<&Caller>, action: String, resource: String) -> Self {
+        let user = caller.map_or("an operator", |caller| &caller.user).to_owned();
+        let peer = caller.map(|caller| caller.via.peer.to_string()).unwrap_or_default();
+        let protocol = caller.map_or("link", |caller| caller.via.protocol.as_str());
+        Self { time: since_1970(), kind, user, peer, protocol, action, resource, count: None }
+    }
+}
+
+struct Pending {
+    record: Record,
+    /// Dropped when the record is written.
+    _written: Option<oneshot::Sender<()>>,
+}
+
+/// A handle on the log. A broker without logins keeps none.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Audit(Option<mpsc::Sender<Pending>>);
+
+impl Audit {
+    pub(crate) fn new(config: &Config) -> (Self, Writer) {
+        let (sender, pending) = mpsc::channel(BACKLOG);
+        let writer =
+            Writer { pending, directory: config.data_dir.clone(), address: config.log.audit.clone() };
+        (Self((config.security.mode != SecurityMode::Open).then_some(sender)), writer)
+    }
+
+    /// Returns when the record is durable, or the failure is in the broker's log.
+    pub(crate) async fn write(&self, record: Record) {
+        let Some(sender) = &self.0 else { return };
+        let (written, wait) = oneshot::channel();
+        match sender.send(Pending { record, _written: Some(written) }).await {
+            Ok(()) => wait.await.unwrap_or_default(),
+            Err(error) => log_failure(&error.0.record, "the broker is stopping"),
+        }
+    }
+
+    /// Writes a record without waiting.
+    pub(crate) fn submit(&self, record: Record) {
+        if let Some(Err(error)) =
+            self.0.as_ref().map(|sender| sender.try_send(Pending { record, _written: None }))
+        {
+            log_failure(&error.into_inner().record, "the broker is overloaded or stopping");
+        }
+    }
+}
+
+fn log_failure(record: &Record, error: &str) {
+    tracing::error!(record = %json!(record), error, "an audit record was not stored");
+}
+
+/// Writes the files, and sends to `[log] audit`.
+pub(crate) struct Writer {
+    pending: mpsc::Receiver<Pending>,
+    directory: PathBuf,
+    address: Option<String>,
+}
+
+impl Writer {
+    pub(crate) async fn run(mut self, admin: AdminHandle, mut stop: watch::Receiver<bool>) {
+        loop {
+            let mut batch = Vec::new();
+            tokio::select! {
+                count = self.pending.recv_many(&mut batch, BACKLOG) => if count == 0 { return },
+                _ = stop.wait_for(|stop| *stop), if !self.pending.is_closed() => self.pending.close(),
+            }
+            let records = batch.iter().map(|pending| pending.record.clone());
+            let (changes, others) = records.partition(|record| record.kind == Kind::Change);
+            self.save("audit.jsonl", changes).await;
+            self.save("audit-access.jsonl", others).await;
+            futures_util::future::join_all(batch.iter().map(|pending| self.send(&admin, &pending.record)))
+                .await;
+        }
+    }
+
+    async fn save(&self, name: &str, records: Vec<Record>) {
+        if records.is_empty() {
+            return;
+        }
+        let path = self.directory.join(name);
+        let lines = records.clone();
+        let written = tokio::task::spawn_blocking(move || append(&path, &lines)).await;
+        if let Err(error) = written.map_err(io::Error::other).flatten() {
+            for record in &records {
+                log_failure(record, &error.to_string());
+            }
+        }
+    }
+
+    async fn send(&self, admin: &AdminHandle, record: &Record) {
+        let Some(address) = self.address.clone().filter(|_| record.kind != Kind::Send) else { return };
+        let message = json_message(&json!(record), &["kind", "user"]);
+        let sent =
+            tokio::time::timeout(STORE_WITHIN, admin.ask(ask::send(address, message.into(), None))).await;
+        if let Err(error) = sent.unwrap_or(Err(AdminError::Busy)) {
+            tracing::error!(%error, "an audit record can't be sent to the address of [log] audit");
+        }
+    }
+}
+
+fn append(path: &Path, records: &[Record]) -> io::Result<()> {
+    if fs::metadata(path).is_ok_and(|file| file.len() >= FILE_BYTES) {
+        let rotated = |number: u32| path.with_extension(format!("{number}.jsonl"));
+        for number in (1..ROTATED).rev().filter(|number| rotated(*number).exists()) {
+            fs::rename(rotated(number), rotated(number + 1))?;
+        }
+        fs::rename(path, rotated(1))?;
+    }
+    let is_new = !path.exists();
+    append_lines(path, records)?.sync_data()?;
+    match path.parent() {
+        Some(directory) if is_new => fs::File::open(directory)?.sync_all(),
+        _ => Ok(()),
+    }
+}

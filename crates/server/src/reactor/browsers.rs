@@ -1,0 +1,79 @@
+//! Audit records for the queue browsers of one connection. `postroad queue export` is such a browser.
+
+use crate::audit::{Audit, Kind, Record};
+use crate::auth::login::Caller;
+use postroad_engine::{Command, ConsumerKey, ConsumerSource, Effect, LinkNo};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+struct Browser {
+    address: String,
+    /// `None` until the engine has accepted it.
+    consumer: Option<ConsumerKey>,
+    delivered: u64,
+}
+
+pub(super) struct Browsers {
+    audit: Audit,
+    caller: Arc<Caller>,
+    open: BTreeMap<LinkNo, Browser>,
+}
+
+impl Browsers {
+    pub(super) fn new(audit: &Audit, caller: &Arc<Caller>) -> Self {
+        Self { audit: audit.clone(), caller: Arc::clone(caller), open: BTreeMap::new() }
+    }
+
+    pub(super) fn command(&mut self, command: &Command) {
+        match command {
+            Command::OpenConsumer { link, spec, .. } if spec.browse => {
+                let ConsumerSource::Address(address) = &spec.source else { return };
+                self.close(*link);
+                self.open
+                    .insert(*link, Browser { address: address.to_string(), consumer: None, delivered: 0 });
+            }
+            Command::CloseConsumer { consumer, .. } => {
+                if let Some((&link, _)) = self.open.iter().find(|(_, it)| it.consumer == Some(*consumer)) {
+                    self.close(link);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    pub(super) fn effect(&mut self, effect: &Effect) {
+        match effect {
+            Effect::ConsumerOpened { link, consumer, .. } => {
+                let Some(browser) = self.open.get_mut(link) else { return };
+                browser.consumer = Some(*consumer);
+                let address = browser.address.clone();
+                self.record("Open a browser", address, None);
+            }
+            Effect::Deliver(delivery) => {
+                self.open.entry(delivery.link).and_modify(|browser| browser.delivered += 1);
+            }
+            Effect::LinkRefused { link, .. } | Effect::DetachLink { link, .. } => self.close(*link),
+            _ => {}
+        }
+    }
+
+    fn close(&mut self, link: LinkNo) {
+        if let Some(browser) = self.open.remove(&link).filter(|browser| browser.consumer.is_some()) {
+            self.record("Close a browser", browser.address, Some(browser.delivered));
+        }
+    }
+
+    fn record(&self, action: &str, address: String, count: Option<u64>) {
+        let mut record = Record::new(Kind::Read, Some(&self.caller), action.to_owned(), address);
+        record.count = count;
+        self.audit.submit(record);
+    }
+}
+
+impl Drop for Browsers {
+    fn drop(&mut self) {
+        while let Some(&link) = self.open.keys().next() {
+            self.close(link);
+        }
+    }
+}

@@ -1,0 +1,66 @@
+"""The audit log."""
+
+import json
+
+import pytest
+
+from harness import Cluster, eventually, proves
+
+CONFIG = '[[user]]\nname = "root"\npassword = "r"\n[[queue]]\nname = "q"\n[[queue]]\nname = "AUDIT"\n[log]\naudit = "AUDIT"\n'
+
+
+@pytest.fixture
+def make_site(make_broker, monkeypatch):
+    monkeypatch.setenv("POSTROAD_USER", "root")
+    monkeypatch.setenv("POSTROAD_PASSWORD", "r")
+
+    def make(arguments=()):
+        broker = make_broker(CONFIG, arguments)
+        broker.api.login = ("root", "r")
+        return broker
+
+    return make
+
+
+def records(broker, name):
+    return [json.loads(line) for line in (broker.data / name).read_text().split("\n")[:-1]]
+
+
+def test_reads_exports_and_purges_are_recorded_with_their_counts(make_site):
+    site = make_site()
+    for _ in range(3):
+        site.api.must("POST", "messages", body={"to": "q", "body": "s3cr3t"})
+    site.api.must("GET", "queues", "q", "browse", query="?max=2")
+    assert site.cli("queue", "export", "q", str(site.folder / "export")).returncode == 0
+    expected = [*[("send", "http", 1)] * 3, ("read", "http", 2), ("read", "amqp", None), ("read", "amqp", 3)]
+    eventually(lambda: [(it["kind"], it["protocol"], it["count"]) for it in records(site, "audit-access.jsonl")], expected)
+    assert "Send a message" not in json.dumps(site.api.must("GET", "activity"))
+    site.api.must("POST", "queues", "q", "purge")
+    site.restart()
+    site.api.must("PUT", "users", "jo", body={"password": "s3cr3t"})
+    changes = records(site, "audit.jsonl")
+    assert [(it["user"], it["resource"], it["count"]) for it in changes] == [("root", "queues/q/purge", 3), ("root", "users/jo", None)]
+    assert changes[0]["peer"].startswith("127.0.0.1:")
+    assert "s3cr3t" not in json.dumps(changes + records(site, "audit-access.jsonl"))
+    proves("AU-26")
+
+
+def test_a_full_file_is_rotated_and_a_failed_write_is_logged(make_site):
+    site = make_site()
+    for number in range(6):
+        (site.data / "audit.jsonl").write_text(f"{number}{' ' * (8 << 20)}\n")
+        site.queues("q")
+    assert [records(site, path.name) for path in sorted(site.data.glob("audit.?.jsonl"))] == [[5], [4], [3], [2]]
+    (site.data / "audit-access.jsonl").mkdir()
+    site.api.must("GET", "queues", "q", "browse")
+    eventually(lambda: "an audit record was not stored" in site.tail())
+
+
+def test_the_audit_queue_survives_a_failover(make_site):
+    cluster = Cluster(make_site)
+    survivor = cluster.followers()[0]
+    survivor.queues("before")
+    cluster.kill_leader()
+    eventually(lambda: survivor.api.call("PUT", "queues", "after").status < 300)
+    resources = [json.loads(it["body"])["resource"] for it in survivor.api.must("GET", "queues", "AUDIT", "browse")["items"]]
+    assert resources.index("queues/before") < resources.index("queues/after")
