@@ -269,7 +269,8 @@ impl<R> Outbox<R> {
         if let Some(at) = self.replies.iter().position(|reply| reply.number == number) {
             return self.replies.remove(at);
         }
-        self.turns.iter_mut().find_map(|turn| {
+        // It is usually in the last turn, and a start has one turn for each definition.
+        self.turns.iter_mut().rev().find_map(|turn| {
             let is_it = |own: &Own| matches!(own, Own::Reply(reply) if reply.number == number);
             let at = turn.own.iter().position(is_it)?;
             match turn.own.remove(at) {
