@@ -119,6 +119,9 @@ def requests_of(site, template, method, operation):
         pairs = [pair for name in names for pair in ((name, f"{OURS}.in"), (f"{OURS}.in", name))]
         bodies = [{"action": "forward", "queue": queue, "address": to} for queue, to in pairs]
     values = itertools.product(*(choices.get(name, names) for name in re.findall(r"\{(\w+)\}", template)))
+    if template == "/stores/{kind}/{name}":
+        # For a name that does not exist, this route waits for the next round of statistics.
+        values = [(store["kind"], store["name"]) for store in site.root.must("GET", "stores")["items"]]
     for parts, query, body in itertools.product(values, queries, bodies):
         path = re.sub(r"\{\w+\}", "{}", template).format(*(quote(str(part), safe="") for part in parts))
         yield f"{path}?{urlencode(query)}", body

@@ -142,9 +142,9 @@ async fn run_recorded(app: App, mut record: Record, mut request: Request, next: 
 
 /// Writes an audit record. Only a change also appears in Activity.
 pub(super) async fn note(app: &App, record: Record) {
-    let Record { kind, user, peer, action, count, .. } = &record;
+    let Record { kind, user, peer, action, .. } = &record;
     if *kind != Kind::Read {
-        tracing::info!(user, peer, change = action, count, "an operator changed something");
+        tracing::info!(user, peer, change = action, "an operator changed something");
     }
     if *kind == Kind::Change {
         let time = app.info.statistics.now();
