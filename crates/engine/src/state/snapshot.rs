@@ -78,7 +78,8 @@ impl Engine {
 }
 
 impl State {
-    fn durable_records(&self, form: Form, read: Read<'_>, visit: &mut dyn FnMut(Record)) {
+    /// The records with which a checkpoint begins.
+    fn visit_broker(&self, visit: &mut dyn FnMut(Record)) {
         if self.level > 0 {
             visit(Record::Level { level: self.level });
         }
@@ -95,6 +96,10 @@ impl State {
             let (name, definition, made_by) = (name.clone(), defined.definition.clone(), defined.made_by);
             visit(Record::Defined { name, definition, made_by });
         }
+    }
+
+    fn durable_records(&self, form: Form, read: Read<'_>, visit: &mut dyn FnMut(Record)) {
+        self.visit_broker(visit);
         // Deleted stores come first: the end of one frees its name, which a newer store may have. Numbers do not tell
         // the two apart: a store may have that of a temporary queue that is gone.
         let stores = || {

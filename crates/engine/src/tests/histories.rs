@@ -187,6 +187,7 @@ fn spec(source: &str, how: u8) -> ConsumerSpec {
     ConsumerSpec {
         exclusive: false,
         holds_many: false,
+        must_exist: false,
         prefetch: 0,
         may_be_queue: false,
         virtual_topic: None,

@@ -325,6 +325,7 @@ fn consume(broker: &mut Broker, rest: &[&str]) -> Done {
     let spec = ConsumerSpec {
         exclusive: false,
         holds_many: false,
+        must_exist: false,
         prefetch: 0,
         may_be_queue: false,
         virtual_topic: None,

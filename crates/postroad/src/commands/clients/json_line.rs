@@ -35,7 +35,8 @@ pub(super) fn write(out: &mut impl Write, mut message: Split) -> io::Result<()> 
 
 /// Whether an import restores this annotation of the broker: the topic, or a field of the dead-letter header.
 pub(super) fn is_restored(key: &Value) -> bool {
-    key.as_str().is_some_and(|key| key == "x-opt-postroad-topic" || key.starts_with("x-opt-postroad-dl-"))
+    let name = key.as_str().and_then(|key| key.strip_prefix("x-opt-postroad-"));
+    name.is_some_and(|name| name == "topic" || name.starts_with("dl-"))
 }
 
 /// A message without what the broker has added to its delivery, and without a delay that is over.
