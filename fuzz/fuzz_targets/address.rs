@@ -6,6 +6,8 @@ use postroad_model::address::{Address, Kind};
 
 fuzz_target!(|input: (u8, &str)| {
     let (hint, text) = input;
+    // Any text may reach the log, which masks URLs.
+    assert!(postroad_model::url::mask_urls(text) == text || text.contains(['@', '?']));
     let hint = [None, Some(Kind::Queue), Some(Kind::Topic), Some(Kind::Channel)][usize::from(hint % 4)];
     let Ok(address) = Address::parse(text, hint) else { return };
     let printed = address.to_string();

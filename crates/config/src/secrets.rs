@@ -21,8 +21,8 @@ const SECRET_KEYS: [&str; 11] = [
 /// The byte at which the value of the first secret key begins.
 fn secret_start(line: &str) -> Option<usize> {
     let is_key = |c: char| c.is_ascii_alphanumeric() || matches!(c, '_' | '-' | '.');
-    let starts = std::iter::once(0).chain(line.match_indices(['{', ',', '#', ' ']).map(|(at, _)| at + 1));
-    starts.into_iter().find_map(|start| {
+    let mut starts = std::iter::once(0).chain(line.match_indices(['{', ',', '#', ' ']).map(|(at, _)| at + 1));
+    starts.find_map(|start| {
         let rest = line[start..].strip_prefix(['"', '\'']).unwrap_or(&line[start..]);
         let rest = if start == 0 { rest.trim_start() } else { rest };
         let (key, after) = rest.split_at(rest.find(|c| !is_key(c))?);
@@ -43,14 +43,14 @@ fn secret_start(line: &str) -> Option<usize> {
 /// The same for a line of a file, which may continue a multi-line secret or belong to a table of HTTP headers.
 fn secret_start_in(source: &Source<'_>, number: usize) -> Option<usize> {
     let line = source.line(number);
-    let earlier = (1..=number).rev().map(|number| source.line(number));
+    let mut earlier = (1..=number).rev().map(|number| source.line(number));
     let quotes = |line: &str| line.matches("\"\"\"").count() + line.matches("'''").count();
     let opening =
         earlier.clone().skip(1).take_while(|line| !line.starts_with('[')).find(|line| quotes(line) > 0);
     if opening.is_some_and(|line| quotes(line) == 1 && secret_start(line).is_some()) {
         return Some(0);
     }
-    let table = earlier.into_iter().find(|line| line.trim_start().starts_with('['));
+    let table = earlier.find(|line| line.trim_start().starts_with('['));
     if table.is_some_and(|table| table.contains("headers]")) {
         return line.find('=').map(|at| at + 1);
     }

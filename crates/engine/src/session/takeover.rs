@@ -53,11 +53,11 @@ fn claim_topics(
     opened: WallMs,
     heard: &[(BrokerId, Claim)],
 ) -> BTreeSet<String> {
-    let earlier = heard.iter().map(|(_, claim)| claim).filter(|claim| claim.opened < opened);
+    let mut earlier = heard.iter().map(|(_, claim)| claim).filter(|claim| claim.opened < opened);
     let own = network_topics(state, session).next().map(|topic| state.topics.abroad.outward_text(topic));
     let topics: BTreeSet<String> =
         earlier.clone().flat_map(|claim| claim.topics.iter().cloned()).chain(own).collect();
-    let is_known = earlier.into_iter().all(|claim| !claim.topics.is_empty());
+    let is_known = earlier.all(|claim| !claim.topics.is_empty());
     if is_known && topics.iter().map(String::len).sum::<usize>() <= TOPIC_BYTES {
         topics
     } else {

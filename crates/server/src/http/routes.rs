@@ -133,8 +133,14 @@ pub(super) fn table(app: &App) -> Vec<Route> {
     // Their list has those of clients, too.
     let [_list, single @ ..] = of_definitions::<SubscriptionSettings>("subscriptions");
     routes.extend(single);
+    routes.extend(of_other_brokers());
+    routes
+}
+
+fn of_other_brokers() -> Vec<Route> {
     let further = "/at/{broker}/{*path}";
-    routes.push(look(further, "The same, asked of another broker of the network", get(remote::ask)));
+    let mut routes =
+        vec![look(further, "The same, asked of another broker of the network", get(remote::ask))];
     for (method, handler) in [
         ("POST", post(remote::ask)),
         ("PUT", put(remote::ask)),

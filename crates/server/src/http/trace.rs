@@ -109,7 +109,7 @@ async fn here(app: &App, id: &str, only: Option<&str>) -> ApiResult<Value> {
     let (history, wanted) = (app.info.statistics.history.clone(), id.to_owned());
     let Past { since, mut passages, omitted } =
         tokio::task::spawn_blocking(move || history.of(&wanted)).await?;
-    passages.retain(|passage| is_visible(app, &passage.address()));
+    passages.retain(|passage| is_visible(app, passage.address()));
     // The engine knows more about the clients that hold or returned a stored message.
     let is_stored = found.iter().any(|item| item.get("topic").is_none());
     passages

@@ -183,14 +183,12 @@ impl Broker {
             transport,
             threads,
         );
-        let backups = Backups::of(Some(reader.clone()));
         let addresses: Vec<_> = bound.iter().map(|b| (b.protocol, b.address)).collect();
-        let reach = Reach::of(config, &addresses);
         let info = ServerInfo {
             gate: gate.clone(),
             founder,
-            backups,
-            reach,
+            backups: Backups::of(Some(reader.clone())),
+            reach: Reach::of(config, &addresses),
             compatibility,
             audit,
             ..server_info(config, logins.clone())
@@ -207,12 +205,11 @@ impl Broker {
         let threads =
             spawn_threads(config, engine_thread, bound, engine_task, (reactor, dials), operators, report)?;
         tracing::info!(broker = %config.broker.name, %compatibility, frames = recovered.frames, took_ms = clock.mono(), "started");
-        let reloads = Some(reloads);
         Ok(Self {
             addresses,
             recovered,
             admin,
-            reloads,
+            reloads: Some(reloads),
             logins,
             config: watch::Sender::new(config.clone()),
             gate,

@@ -491,6 +491,7 @@ mod tests {
             let flow =
                 FlowView { queue: "B".into(), waiting: 2, given: 1, oldest_ms, refused: refusal.into() };
             let view = LinkView {
+                blocked: String::new(),
                 state: LinkState::Running,
                 since: 0,
                 reason: String::new(),
