@@ -181,6 +181,10 @@ impl Adapter {
             (Structure::BrokerInfo(info), _) => {
                 self.check_link_version().and_then(|()| self.on_connector(info))
             }
+            // A connector with `syncDurableSubs` sends this before its login. Subscriptions are learnt from advisories.
+            (Structure::BrokerSubscriptionInfo(_), Stage::Greeted) if self.meeting.is_some() => {
+                Ok(Progress::Done)
+            }
             (Structure::ConnectionInfo(info), Stage::Greeted) => self.on_connection(info, commands),
             (Structure::RemoveInfo(_), Stage::Greeted) if self.peer.user.is_some() => Ok(Progress::Done),
             (other, Stage::Greeted) => {
