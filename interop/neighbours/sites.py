@@ -38,10 +38,10 @@ def until(look, expected=True):
 
 
 @functools.cache
-def class_path():
+def class_path(project="parity"):
     with tempfile.NamedTemporaryFile("r") as jars:
         maven = ["mvn", "--batch-mode", "--quiet", "dependency:build-classpath", f"-Dmdep.outputFile={jars.name}"]
-        subprocess.run(maven, cwd=pathlib.Path(__file__).parents[1] / "import", check=True)
+        subprocess.run(maven, cwd=pathlib.Path(__file__).parents[1] / project, check=True)
         return pathlib.Path(jars.name).read_text()
 
 

@@ -41,6 +41,7 @@ const TESTS: &[Lane] = &[
     &[
         stage("cargo test", |workspace, report| rust::test(workspace, &[], report)),
         stage("python", |workspace, report| interop::run(workspace, &["python".into()], report)),
+        stage("parity", interop::parity_tests),
     ],
     &[
         stage("java", |workspace, report| interop::run(workspace, &["java".into()], report)),
@@ -65,7 +66,6 @@ const BACKGROUND: &[Lane] = &[&[
 const LONG: Lane = &[
     stage("instructions", |workspace, report| instructions::run(workspace, &[], report)),
     stage("releases", releases::run),
-    stage("imports", interop::imports),
     stage("bridges", interop::bridges),
     stage("active directory", interop::active_directory),
     stage("mixed networks", |workspace, report| interop::neighbours(workspace, "long", report)),

@@ -51,9 +51,24 @@ pub(crate) fn many_queues(workspace: &Workspace, report: &mut Report) -> Result<
     report.suite("many queues", Runner::Node, node.arg("operate.test.js").env("POSTROAD_QUEUES", "10000"))
 }
 
-/// Compares imported brokers with the real ActiveMQ, started from the same files.
-pub(crate) fn imports(workspace: &Workspace, report: &mut Report) -> Result<(), String> {
-    report.suite("imports", Runner::Pytest, &mut Suites::prepare(workspace, false)?.pytest("import")?)
+/// Runs the differential tester; true if it finds no difference from ActiveMQ. `POSTROAD_BIN` names another binary to test.
+pub(crate) fn parity(workspace: &Workspace, arguments: &[String]) -> Result<bool, String> {
+    let suites = match std::env::var_os("POSTROAD_BIN") {
+        Some(binary) => {
+            Suites::of(workspace, std::fs::canonicalize(binary).map_err(|e| format!("POSTROAD_BIN: {e}"))?)
+        }
+        None => Suites::prepare(workspace, false)?,
+    };
+    let modules = std::env::join_paths(["python", "neighbours"].map(|name| suites.sources.join(name)));
+    let mut python = Command::new(suites.python_program()?);
+    python.arg("-B").arg(suites.sources.join("parity").join("parity.py")).args(arguments);
+    python.env("PYTHONPATH", modules.map_err(|e| e.to_string())?).env("POSTROAD_BIN", &suites.broker);
+    run::status(&mut python)
+}
+
+/// The tester's saved scenarios, and fixed seeds of the features on which both brokers agree.
+pub(crate) fn parity_tests(workspace: &Workspace, report: &mut Report) -> Result<(), String> {
+    report.suite("parity", Runner::Pytest, &mut Suites::prepare(workspace, false)?.pytest("parity")?)
 }
 
 /// Runs bridges to the real Artemis and RabbitMQ.

@@ -42,6 +42,8 @@ usage: cargo xtask COMMAND
   interop [SUITE]…  the built broker under real clients: python, node, console, go, java; all of them by default.
                     `artemis`: the JMS tests against Apache ActiveMQ Artemis, to compare
                     `activemq [CLASS..]`: ActiveMQ's own tests, or the classes with these words in their names
+  parity [--seed N] [--runs N] [--features LIST] [FILE]…
+                    generated configurations and client histories on ActiveMQ and on the imported Postroad; see `parity --help`
   attacks [NAME]…   hostile clients against a release build: how long others wait, and how much memory it takes
   fuzz TARGET [--seconds N]
                     one target of fuzz/ for a minute, or N seconds (needs a nightly toolchain)
@@ -118,6 +120,7 @@ fn dispatch(command: &str, rest: &[String]) -> Result<bool, Failure> {
         "setup" => return Ok(setup::run().map(|()| true)?),
         "fix" => return Ok(rust::fix(&workspace)? & lint::fix(&workspace)?),
         "bench" => return Ok(bench::run(&workspace, rest)?),
+        "parity" => return Ok(interop::parity(&workspace, rest)?),
         "sim" => return Ok(sim::run(rest)?),
         "help" | "--help" | "-h" => {
             print!("{USAGE}");

@@ -3,7 +3,7 @@
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>postroad.interop</groupId>
-  <artifactId>import</artifactId>
+  <artifactId>parity</artifactId>
   <version>0.1.0</version>
   <packaging>pom</packaging>
 

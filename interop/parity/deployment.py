@@ -1,0 +1,120 @@
+"""The brokers of one run: ActiveMQ, or Postroad imported from the same file."""
+
+import os
+import re
+import subprocess
+import threading
+
+from harness import Broker
+from scenario import PASSWORD
+
+# The harness hands out ports from one iterator.
+PORTS = threading.Lock()
+DRAIN_TIMEOUT_S = 90
+
+
+class Site:
+    """One broker. It keeps its name and its port through restarts and a migration."""
+
+    def __init__(self, driver, scenario, folder, is_postroad):
+        folder.mkdir(parents=True)
+        self.driver = driver
+        self.scenario = scenario
+        self.folder = folder
+        self.name = folder.name
+        self.is_postroad = is_postroad
+        self.runs_activemq = False
+        with PORTS:
+            self.postroad = Broker(folder, name=self.name)
+        self.port = self.postroad.amqp_port
+        self.drain_port = self.postroad.stomp_port
+        self.file = folder / "activemq.xml"
+
+    def configure(self, callees, neighbours, deployment):
+        self.file.write_text(self.scenario.xml(self.name, self.folder, self.port, {site.name: site.port for site in callees}))
+        if deployment == "activemq":
+            return
+        imported = self.postroad.cli("import", "activemq", self.file, "--neighbours", "activemq" if deployment == "mixed" else "postroad")
+        assert imported.returncode == 0, imported.stderr
+        config = imported.stdout.replace("127.0.0.1:8161", f"127.0.0.1:{self.postroad.http_port}")
+        config = self._complete_logins(config, callees, neighbours)
+        self.postroad.config.write_text(config + '\n[storage]\nsegment_size = "8MiB"\n')
+
+    def _complete_logins(self, config, callees, neighbours):
+        """The steps under "Logins" in docs/moving.md."""
+        for name in re.findall(r'password_file = "(.*?)"', config):
+            (self.folder / name).parent.mkdir(exist_ok=True)
+            (self.folder / name).write_text(PASSWORD)
+        if "[[user]]" not in config:
+            return config
+        for site in callees:
+            line = f'name = "{self.name}to{site.name}"\n'
+            config = config.replace(line, f'{line}to = "{site.name}"\n')
+        config = re.sub(r"(?m)^(link|brokers) = .*\n", "", config)
+        config = config.replace('name = "bridge"\n', f'name = "bridge"\nlink = true\nbrokers = {[site.name for site in neighbours]}\n')
+        return config.replace('"operators"', '"admin"')
+
+    def start(self):
+        if self.is_postroad:
+            self.postroad.start()
+        else:
+            self._start_activemq(self.file)
+
+    def _start_activemq(self, file):
+        self.driver.call(self.name, "start-broker", file=str(file))
+        self.runs_activemq = True
+
+    def _stop_activemq(self):
+        if self.runs_activemq:
+            self.runs_activemq = False
+            self.driver.call(self.name, "stop-broker")
+
+    def restart(self):
+        self._stop_activemq()
+        if self.is_postroad:
+            self.postroad.stop()
+        self.start()
+
+    def migrate(self):
+        """Replaces ActiveMQ by the steps of docs/moving.md. Returns the outcome of the drain."""
+        self._stop_activemq()
+        hidden = self.folder / "hidden.xml"
+        hidden.write_text(self.scenario.xml(self.name, self.folder, self.drain_port, {}))
+        self._start_activemq(hidden)
+        self.is_postroad = True
+        self.postroad.arguments = ["--isolated"]
+        self.postroad.start()
+        outcome = self._drain()
+        self.postroad.arguments = []
+        self.restart()
+        return outcome
+
+    def _drain(self):
+        url = f"http://127.0.0.1:{self.postroad.http_port}"
+        command = [self.postroad.program, "drain", "activemq", f"tcp://127.0.0.1:{self.drain_port}", "--url", url]
+        if "[[user]]" in self.postroad.config.read_text():
+            command += ["--from-user", "operator", "--user", "operator", "--password", PASSWORD]
+        environment = {**os.environ, "ACTIVEMQ_PASSWORD": PASSWORD}
+        try:
+            done = subprocess.run(command, env=environment, capture_output=True, text=True, timeout=DRAIN_TIMEOUT_S)
+        except subprocess.TimeoutExpired:
+            return "the drain does not end"
+        return "ok" if done.returncode == 0 else done.stderr
+
+    def close(self):
+        self.postroad.end()
+        self._stop_activemq()
+
+
+def deploy(stack, driver, scenario, deployment, folder):
+    """Starts the sites. ActiveMQ finds brokers of one JVM by name, so each name includes that of the run's directory."""
+    sites = []
+    for index in range(scenario.sites):
+        is_postroad = deployment == "postroad" or (deployment == "mixed" and index in scenario.moved)
+        sites.append(Site(driver, scenario, folder / f"{'ABC'[index]}{folder.name}", is_postroad))
+    for index, site in reversed(list(enumerate(sites))):
+        neighbours = [sites[other] for other in scenario.neighbours(index)]
+        site.configure(sites[index + 1 : index + 2] if scenario.duplex else neighbours, neighbours, deployment)
+        stack.callback(site.close)
+        site.start()
+    return sites

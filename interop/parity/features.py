@@ -1,0 +1,61 @@
+"""The features that the generator combines. `cargo xtask parity` uses all of them, and CI those of `AGREED`."""
+
+# Postroad and ActiveMQ agree on these.
+AGREED = [
+    "authorization",
+    "batches",
+    "browsers",
+    "competing-consumers",
+    "composite-destinations",
+    "connector-tuning",
+    "dead-letter-selectors",
+    "delay",
+    "delay-with-ttl",
+    "durable-subscriptions",
+    "exclusive-consumers",
+    "expiry",
+    "forwarding",
+    "groups",
+    "late-replies",
+    "link-filters",
+    "migration",
+    "network",
+    "non-persistent",
+    "pending-limit",
+    "priorities",
+    "redelivery",
+    "request-reply",
+    "restarts",
+    "selectors",
+    "shared-dead-letter-queue",
+    "topics",
+    "transactions",
+    "tuning",
+    "unused-connections",
+    "utf8",
+    "virtual-topics",
+    "wildcards",
+]
+
+# These show faults that are not fixed yet, and their seeds fail. Move a feature to `AGREED` with its fix.
+OPEN = [
+    "broker-switches",
+    "connector-switches",
+    "consumer-per-attempt",
+    "flow-control",
+    "individual-dead-letter-queues",
+    "last-image",
+    "non-persistent-dead-letters",
+    "pattern-policies",
+    "prefetch-policy",
+    "redelivery-plugin",
+    "remote-reply-listeners",
+    "schedules-in-migration",
+    "subscription-expiry",
+    "virtual-topic-options",
+    "virtual-topic-permissions",
+    "virtual-topics-across-sites",
+    "wildcard-queues-in-networks",
+]
+
+ALL = sorted(AGREED + OPEN)

@@ -1,0 +1,67 @@
+"""Saved scenarios, and fixed seeds of the features in `AGREED`."""
+
+import contextlib
+import pathlib
+from concurrent.futures import ThreadPoolExecutor
+
+import deployment
+import pytest
+from driver import Driver
+from features import AGREED
+from generator import Generator, generate
+from judge import judge, shrink
+from scenario import Scenario
+
+# The later seeds add the rare features.
+SEEDS = [*range(1, 7), 44, 81, 106, 294]
+SCENARIOS = {file.stem: Scenario.load(file) for file in sorted(pathlib.Path(__file__).parent.glob("scenarios/*.json"))}
+SCENARIOS.update({f"seed-{seed}": generate(seed, AGREED) for seed in SEEDS})
+# A run mostly waits.
+JOBS = 3
+
+
+@pytest.fixture(scope="module")
+def driver(tmp_path_factory):
+    with contextlib.closing(Driver(tmp_path_factory.mktemp("parity"))) as driver:
+        yield driver
+
+
+def test_a_wrong_import_is_found(driver, monkeypatch):
+    configure = deployment.Site.configure
+
+    def with_priorities(site, *arguments):
+        configure(site, *arguments)
+        site.postroad.config.write_text(site.postroad.config.read_text().replace("max_priority = 0", "max_priority = 9"))
+
+    monkeypatch.setattr(deployment.Site, "configure", with_priorities)
+    send = {"op": "send", "name": "s", "site": 0, "to": "q", "count": 5, "priorities": True}
+    verdict = judge(driver, Scenario(history=[send, {"op": "subscribe", "name": "c", "site": 0, "from": "q"}]))
+    assert (verdict.kind, list(verdict.differences)) == ("different", ["c receives s"])
+
+
+@pytest.fixture(scope="module")
+def verdicts(driver, request):
+    selected = [item.callspec.params["name"] for item in request.session.items if "verdicts" in item.fixturenames]
+    with ThreadPoolExecutor(JOBS) as pool:
+        yield {name: pool.submit(judge, driver, SCENARIOS[name]) for name in selected}
+
+
+@pytest.mark.parametrize("name", SCENARIOS)
+def test_applications_see_the_same(verdicts, name):
+    verdict = verdicts[name].result()
+    assert verdict.kind == "same", str(verdict)
+
+
+def test_the_seeds_use_every_agreed_feature():
+    used = set()
+    for seed in SEEDS:
+        generator = Generator(seed, AGREED)
+        generator.build()
+        used |= generator.used
+    assert used == set(AGREED)
+
+
+def test_shrinking_keeps_only_what_a_difference_needs():
+    small = shrink(generate(1, AGREED), lambda scenario: any(op.get("count", 0) >= 2 for op in scenario.history))
+    assert (small.sites, small.settings, len(small.history)) == (1, [], 1)
+    assert small.history[0]["count"] in (2, 3)
