@@ -37,6 +37,7 @@ const RAW_KIND: &str = "x-opt-openwire-type";
 /// The annotation with the properties that AMQP does not allow, in OpenWire's form.
 const OTHER_PROPERTIES: &str = "x-opt-openwire-properties";
 /// The annotation with the composite destination to which a message was sent: `queue://A,B` or `topic://A,B`.
+/// It also keeps the original destination of a message that ActiveMQ has forwarded or dead-lettered.
 const COMPOSITE: &str = "x-opt-openwire-composite";
 const JAVA_OBJECT: &str = "application/x-java-serialized-object";
 

@@ -66,7 +66,9 @@ impl Stored {
         annotations.extend(number.map(|number| (JMS_KIND, Value::Byte(number))));
         annotations.extend(message.reply_to.as_ref().map(|to| ("x-opt-jms-reply-to", kind_of(to))));
         annotations.extend(others.map(|others| (OTHER_PROPERTIES, Value::Binary(others))));
-        if let Some(to) = message.destination.as_ref().filter(|to| to.name.contains(',')) {
+        let composite = message.destination.as_ref().filter(|to| to.name.contains(','));
+        let original = message.original_destination.as_ref().filter(|to| !to.is_temporary);
+        if let Some(to) = composite.or(original) {
             let scheme = if to.is_topic { "topic" } else { "queue" };
             annotations.push((COMPOSITE, Value::String(format!("{scheme}://{}", to.name))));
         }
