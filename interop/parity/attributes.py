@@ -38,7 +38,6 @@ POLICY_TUNING = {
 }
 CONNECTOR_TUNING = {
     "alwaysSyncSend": BOTH,
-    "autoStart": ["true"],
     "bridgeTempDestinations": ["true"],
     "checkDuplicateMessagesOnDuplex": BOTH,
     "conduitNetworkQueueSubscriptions": ["false"],

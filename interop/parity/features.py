@@ -42,9 +42,12 @@ OPEN = [
     "broker-switches",
     "connector-switches",
     "consumer-per-attempt",
+    "dead-letters-over-links",
+    "expiry-in-migration",
     "flow-control",
     "individual-dead-letter-queues",
     "last-image",
+    "non-durable-dead-letters",
     "non-persistent-dead-letters",
     "pattern-policies",
     "prefetch-policy",
@@ -55,6 +58,7 @@ OPEN = [
     "virtual-topic-options",
     "virtual-topic-permissions",
     "virtual-topics-across-sites",
+    "wildcard-permissions",
     "wildcard-queues-in-networks",
 ]
 

@@ -272,8 +272,10 @@ class Application:
         if self.uses("selectors"):
             by_destination = f"JMSDestination = '{self.kind}://{self.store}'"
             self.consumer["selector"] = self.pick(*SELECTORS, by_destination, "JMSDestination LIKE 'topic:%'")
-        # ActiveMQ keeps no non-persistent messages for an offline durable subscriber.
-        if not (is_late and "durable" in self.consumer) and self.uses("non-persistent"):
+        # ActiveMQ loses non-persistent messages for an offline durable subscriber, and those that it forwards against a selector
+        # to a broker that restarts.
+        may_lose = (is_late and "durable" in self.consumer) or ("selector" in self.consumer and self.producer_site != self.consumer_site)
+        if not may_lose and self.uses("non-persistent"):
             self.send["non_persistent"] = True
         elif self.pick(True, False):
             self.send["jms.useAsyncSend"] = "true"
@@ -293,7 +295,8 @@ class Application:
         """A user with some permissions tries to send and to receive."""
         permissions = self.pick("read='guests'", "write='guests'", "read='guests' write='guests'")
         self.generator.grants.append(f"{self.kind}='{self.name}.>' {permissions}")
-        self.consumer["user"] = "guest"
+        if "read" in permissions or self.consumer["from"] == self.send["to"] or self.uses("wildcard-permissions", 1):
+            self.consumer["user"] = "guest"
         self.add("send", "send", self.producer_site, {"to": self.send["to"], "count": 1, "user": "guest"})
         self.add("send", "send", self.producer_site, {"to": self.send["to"], "count": 1, "password": "wrong"})
 
@@ -312,8 +315,9 @@ class Application:
         self.consume(is_late=False)
 
     def expiry(self):
+        may_expire = not self.generator.migrates or self.uses("expiry-in-migration", 1)
         # ActiveMQ keeps only one dead letter of a message that expires in two queues.
-        if self.is_plain and ("durable" not in self.consumer or self.uses("subscription-expiry", 1)):
+        if may_expire and self.is_plain and ("durable" not in self.consumer or self.uses("subscription-expiry", 1)):
             self.send["ttl"] = 500
             self.dead_letters()
         self.consume(is_late=True)
@@ -328,6 +332,8 @@ class Application:
         elif self.kind == "queue" and self.uses("redelivery-plugin"):
             self.redelivery_plugin()
             retries = 0
+        elif self.kind == "topic" and "durable" not in self.consumer and not self.uses("non-durable-dead-letters", 1):
+            retries = -1
         for option, value in [("maximumRedeliveries", retries), ("initialRedeliveryDelay", 0), ("redeliveryDelay", 0)]:
             self.consumer[f"jms.redeliveryPolicy.{option}"] = value
         self.dead_letters()
@@ -355,6 +361,10 @@ class Application:
             self.set(f"{strategy}/deadLetterQueue", f"<queue physicalName='DEAD.{self.name}'/>")
             self.set(strategy, "processExpired='true'")
             generator.dead_letter_queues.add(f"DEAD.{self.name}")
+            if generator.is_network and self.uses("dead-letters-over-links", 1):
+                self.add("select dead", "subscribe", generator.site(), {"from": f"DEAD.{self.name}", "unordered": True})
+            elif generator.is_network:
+                self.set(f"{CONNECTOR}/excludedDestinations", "<queue physicalName='DEAD.>'/>")
         elif not generator.is_network and self.uses("dead-letter-selectors", 1):
             cause = self.pick("dlqDeliveryFailureCause LIKE '%Expired%'", "dlqDeliveryFailureCause IS NOT NULL", "originalExpiration = 0")
             selector = f"JMSDestination = '{self.kind}://{self.store}' AND {cause}"

@@ -72,6 +72,10 @@ class Run:
                 self.driver.call(self.name, **op)
             return
         result = self._operate(op) if _phase(op) == "operate" else self._client(op)
+        # After a wrong password the client may notice the closed socket before the reason, also with ActiveMQ.
+        for _ in range(3):
+            if "password" in op and result == "JMSException":
+                result = self._client(op)
         self.outcome[f"{op['op']} {op['name']}"] = result
         if op["op"] == "subscribe" and result == "ok":
             self.consumers[op["name"]] = op

@@ -56,7 +56,9 @@ def test_the_generator_has_the_attributes_that_the_importer_accepts():
     for seed in range(1000):
         for root, element in elements_of(generate(seed, ALL)):
             generated[element.tag].update(element.attrib)
-            samples[element.tag] = (root, element)
+            # The importer reads more of a queue's policy than of a topic's.
+            if element.tag not in samples or element in root.findall(".//policyEntry[@queue]//*"):
+                samples[element.tag] = (root, element)
     missing = set()
     for tag, names in schema().items():
         if tag in samples:
