@@ -16,6 +16,7 @@ use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
+use postroad_model::compatibility::Behaviour;
 use postroad_model::definition::topics_of_queue;
 use postroad_model::id::{BrokerId, StoreKey};
 use postroad_record::MadeBy;
@@ -219,12 +220,16 @@ fn look_at(broker: &Broker, key: StoreKey) -> Here {
 
 /// Brings this broker's statement about a queue up to date, and with it the queue's dispatch.
 pub(crate) fn review(broker: &mut Broker, name: &Arc<str>) {
-    let mut key = queue_named(&broker.storage.state, name);
+    let key = queue_named(&broker.storage.state, name);
     let mut here = key.map(|key| look_at(broker, key)).unwrap_or_default();
     if circle::is_local(broker.storage.state.compatibility, name) {
-        // A passive member states nothing about its consumers, and its dispatch ignores the agreement.
-        here = Here { first: here.first, ..Here::default() };
-        key = None;
+        // A passive member asks for nothing on behalf of its consumers.
+        here = Here {
+            first: here.first,
+            takers: here.takers,
+            has_leftovers: here.has_leftovers,
+            ..Here::default()
+        };
     }
     let state = &mut broker.storage.state;
     let (own, now, follows_rules) = (BrokerId(state.broker_id), state.now.mono, roster::has_rosters(state));
@@ -476,7 +481,9 @@ impl Contest {
         let is_undefined =
             matches!(broker.storage.state.stores[key].made_by, MadeBy::FirstUse | MadeBy::Transit);
         let known = Known {
-            inherits_exclusive: is_undefined && self.others.values().any(|(it, _)| it.is_defined_exclusive),
+            inherits_exclusive: is_undefined
+                && broker.storage.state.compatibility.has(Behaviour::InheritedSettings)
+                && self.others.values().any(|(it, _)| it.is_defined_exclusive),
             circle: circle.clone(),
             is_exclusive: self.first(BrokerId(broker.storage.state.broker_id)).is_some()
                 || self.is_deserted(here),

@@ -1,8 +1,8 @@
 //! The *circle* of a queue: the brokers that agree on its owners. All members must compute the same circle.
 //!
 //! A broker at compatibility 0.2 picks its consumers locally, and stays outside like one of release 0.2. Release 0.3 can't tell that,
-//! and waits for its answers. So in a circle with a broker of 0.3 it is a passive member: it agrees to every claim, and accepts
-//! the groups that it is offered.
+//! and waits for its answers. So in a circle with a broker of 0.3 it is a passive member: it answers claims and accepts offered
+//! groups, but routes by the agreed owners only while it has no consumer of its own.
 
 use crate::link::roster::KEEPS;
 use postroad_model::compatibility::{Behaviour, Compatibility};

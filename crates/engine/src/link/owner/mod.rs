@@ -50,6 +50,9 @@ pub(crate) fn circle_of(state: &mut State, queue: &str) -> BTreeSet<BrokerId> {
 /// The owner of a message of a queue. One that is not in memory counts as having no group.
 pub(crate) fn owner_of(state: &State, store: &Store, event: &StoredEvent) -> Owner {
     let (queue, Some(owners)) = (store.expect_queue(), owners_of(store)) else { return Owner::Any };
+    if circle::is_local(state.compatibility, &store.name) && !queue.rings.is_empty() {
+        return Owner::Any;
+    }
     let Some(key) =
         owners.key_of(queue, state.bodies.get(event.body)).filter(|_| event.destination().is_none())
     else {
