@@ -231,3 +231,26 @@ def test_explain_access_names_the_deciding_entry(make_site):
     for user, queue, code, text in [("app", "pay.in", 0, "'team'"), ("app", "pay.locked", 1, "'locked'"), ("root", "pay.in", 1, "'view'")]:
         done = site.cli("explain", "access", user, "send", queue, "--user", "app", "--password", "p")
         assert done.returncode == code and text in done.stdout + done.stderr, done
+
+
+def test_a_channel_name_does_not_open_a_subscription_to_a_similar_topic(make_site):
+    site = make_site()
+    site.api.must("PUT", "topics", "pay", body={"topic_string": "pay"})
+    site.let("team", topic="pay", allow=["view", "browse", "manage"])
+    with Client(site.amqp_port, "other", user="root", password="r") as client:
+        for name, topic in [("own", "pay/x"), ("foreign", "/pay/x")]:
+            client.receiver(topic, capability="topic", name=name, durable=True).detach()
+    assert site.app.call("DELETE", "subscriptions", "/pay/x", "client:other", "foreign").status == 403
+    site.app.must("DELETE", "subscriptions", "pay/x", "client:other", "own")
+    site.api.must("DELETE", "subscriptions", "/pay/x", "client:other", "foreign")
+
+
+def test_a_denied_queue_pattern_covers_internal_queues(make_site):
+    site = make_site(NETWORK)
+    with Client(site.amqp_port, "other", user="root", password="r") as client:
+        client.receiver("news", capability="topic", name="s", durable=True).detach()
+    (queue,) = [item["name"] for item in site.api.must("GET", "queues")["items"] if item["name"].startswith("$subscription/")]
+    site.let("browses", allow=["view", "browse"])
+    site.app.must("GET", "queues", queue, "browse")
+    site.let("no-queues", queue=">", deny=["browse"])
+    assert site.app.call("GET", "queues", queue, "browse").status == 403

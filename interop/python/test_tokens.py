@@ -144,3 +144,11 @@ def test_the_proxy_is_used_for_an_issuer_without_a_direct_connection(make_broker
         assert issuer.tunnels == []
         assert status(make_broker(ROOT + issuer.table + proxy), issuer.token("ops")) == 200
     assert set(issuer.tunnels) == {"Basic " + base64.b64encode(b"jo:p@ss").decode()}
+
+
+def test_a_narrow_token_does_not_use_the_virtual_topic_of_a_wide_one(site, issuer):
+    site.config.write_text(site.config.read_text().replace('protocol = "amqp"\n', 'protocol = "amqp"\ndialect = "activemq"\n'))
+    site.restart()
+    site.connect(user="x", password=issuer.token("ops")).receiver("salaries::orders").close()
+    with pytest.raises(Refused, match="lacks the right 'receive'"):
+        site.connect(user="x", password=issuer.token("read")).receiver("salaries::orders")

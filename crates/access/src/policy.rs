@@ -111,6 +111,11 @@ impl<C: Catalog> Policy<'_, C> {
         if matches!(&by_name.entry, Some((_, On::Queue(named))) if named == name) {
             return by_name;
         }
+        // A pattern that denies operators' access also covers the internal queues that it matches.
+        let is_denied = !by_name.allowed && matches!(by_name.entry, Some((_, On::Queue(_))));
+        if is_denied && matches!(right, Right::Browse | Right::Manage) {
+            return by_name;
+        }
         match self.catalog.content_of(name) {
             Some(Content::Topics(filter)) => self.decide(right, Resource::channel(&filter)),
             Some(Content::Transmission) if !matches!(right, Right::View | Right::Send) => {

@@ -86,8 +86,8 @@ impl Audit {
 
     /// Writes a record without waiting.
     pub(crate) fn submit(&self, record: Record) {
-        if let Some(Err(error)) =
-            self.0.as_ref().map(|sender| sender.try_send(Pending { record, _written: None }))
+        if let Some(sender) = &self.0
+            && let Err(error) = sender.try_send(Pending { record, _written: None })
         {
             log_failure(&error.into_inner().record, "the broker is overloaded or stopping");
         }

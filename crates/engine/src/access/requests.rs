@@ -60,14 +60,15 @@ impl Operator<'_> {
             R::Resend { queue, to, .. } => self.resend(queue, to),
             R::CreateObject { channel, name, settings } => self.put_object(channel, name, settings),
             R::ChangeObject { channel, name, change: ObjectChange::Settings(settings), .. } => {
+                self.need_for_object(Manage, channel)?;
                 self.put_object(channel, name, settings)
             }
             R::ChangeObject { channel: name, .. }
             | R::DeleteObject { channel: name, .. }
-            | R::PurgeObject { channel: name, .. } => self.need(Manage, &channel(name)),
-            R::BrowseObject { channel: name, .. } => self.need(Browse, &channel(name)),
-            R::ShowObject { channel: name, .. }
-            | R::Interest(
+            | R::PurgeObject { channel: name, .. } => self.need_for_object(Manage, name),
+            R::BrowseObject { channel: name, .. } => self.need_for_object(Browse, name),
+            R::ShowObject { channel: name, .. } => self.sources(name).try_for_each(|it| self.inspect(&it)),
+            R::Interest(
                 InterestRequest::Show { channel: name } | InterestRequest::Explain { channel: name, .. },
             ) => self.inspect(&channel(name)),
             R::CreateJoin { settings, .. } | R::AlterJoin { settings, .. } => self.put_join(settings),
@@ -110,6 +111,17 @@ impl Operator<'_> {
             | R::Separate
             | R::Claimed { .. } => internal(),
         }
+    }
+
+    /// The sources that a request for a named object can mean: `/pay/x` is the channel `pay/x`, but as a topic filter it is another topic.
+    fn sources(&self, name: &str) -> impl Iterator<Item = Subject> {
+        let mut filters = self.state.objects.values().filter_map(|object| object.settings.topics.as_ref());
+        let is_filter = name != normalise_channel_name(name) && filters.any(|topics| topics.filter == name);
+        std::iter::once(channel(name)).chain(is_filter.then(|| Subject::Topics(name.to_owned())))
+    }
+
+    fn need_for_object(&self, right: Right, name: &str) -> Checked {
+        self.sources(name).try_for_each(|source| self.need(right, &source))
     }
 
     fn topic(&self, request: &TopicRequest) -> Checked {

@@ -130,7 +130,7 @@ impl Visible {
             R::Definitions { items } => items.retain_mut(|it| self.filter_definition(it)),
             R::Topics { items, .. } => items.retain(|it| self.channel(&it.topic)),
             R::Matches { items, .. } => {
-                items.retain(|it| self.channel(&it.filter) && it.to.iter().all(|to| self.address(to)))
+                items.retain(|it| self.channel(&it.filter) && it.to.iter().all(|to| self.address(to)));
             }
             R::Demand { items } => items.retain(|it| self.demand(it)),
             R::Resting { items } => items.retain(|it| self.queue(&it.queue)),

@@ -554,7 +554,7 @@ impl<S: Stream> Connection<S> {
         for command in &mut self.commands {
             match command {
                 Command::Connect { client, .. } if caller.is_of_company() => {
-                    caller.principal().clone_into(&mut client.user)
+                    caller.principal().clone_into(&mut client.user);
                 }
                 Command::OpenConsumer { spec, .. } if spec.browse && self.browsers.is_none() => {
                     self.browsers = Some(Box::new(Browsers::new(&self.place.threads.audit, caller)));
