@@ -216,14 +216,14 @@ def test_two_bridges_of_a_network_send_nothing_back_in_either_direction(make_bro
     here, there = device(a.mqtt_port, "t/#"), device(far.port, "t/#")
     eventually(lambda: a.api.must("GET", "links", "B")["state"], "running")
     define(a, far.url, server_name="hub", topics=[{"filter": "t/#", "direction": "out"}])
-    define(b, far.url, server_name="hub", topics=[{"filter": "t/#", "direction": "in"}])
+    define(b, far.url, server_name="hub", fetch_from_network=False, topics=[{"filter": "t/#", "direction": "in"}])
     far.await_subscription("t/#")
     here.publish("t/1", "ours", qos=1)
     await_bridge(b, looped_total=1, fetched_total=0)
     there.publish("t/1", "theirs", qos=1)
     await_bridge(a, looped_total=1, forwarded_total=1)
     assert [heard(client)[1] for client in (here, here, there, there)] == ["ours", "theirs"] * 2
-    b.api.must("PATCH", "bridges", "far", body={"fetch_from_network": True})
+    b.api.must("PATCH", "bridges", "far", body={"fetch_from_network": None})
     here.publish("t/1", "wanted", qos=1)
     await_bridge(b, fetched_total=2)
 
@@ -246,7 +246,7 @@ def test_a_hub_that_refuses_the_bridge_bit_and_discards_a_message_gets_it_again(
         topics=[{"filter": "t", "direction": "out"}],
     )
     device(broker.mqtt_port).publish("t", "payload", qos=1)
-    for level, is_discarded in [(0x84, None), (0x84, None), (4, True), (4, False)]:
+    for level, is_discarded in [(0x84, None), (0x84, None), (4, True), (0x84, None), (0x84, None), (4, False)]:
         with hub.accept()[0] as line, line.makefile("rb") as stream:
             line.settimeout(PATIENCE_S)
             assert stream.read(stream.read(2)[1])[6] == level

@@ -170,7 +170,7 @@ impl Outflow {
             }
             Phase::Attaching(_) if is_due => self.fail("the server does not answer the attach".into(), cx),
             Phase::Running if self.round_end.is_some() && self.is_idle() && quiet >= IDLE_MS => {
-                self.end_round(true, cx)
+                self.end_round(true, cx);
             }
             Phase::Running if is_due => self.phase = Phase::Draining,
             Phase::Running if self.in_flight.is_empty() && quiet >= 1_000 => {
@@ -340,7 +340,7 @@ impl Outflow {
                 if self.is_queue { self.settle((tag, tag), stays, cx) } else { self.accept(tag, cx) }
             }
             Outcome::Failed(Failure::Invalid, reason) if self.rejected < MOST_REJECTED => {
-                self.dead_letter(tag, event, &reason, cx)
+                self.dead_letter(tag, event, &reason, cx);
             }
             Outcome::Failed(failure, reason) => self.refused(tag, event, failure, reason, cx),
         }

@@ -104,13 +104,14 @@ pub struct BridgeBit {
 }
 
 impl BridgeBit {
-    /// Every third attempt goes without the bit, and so do those after such an attempt has succeeded.
+    /// Every third attempt goes without the bit. A reconnect tries it again: the server may only have been down.
     pub(crate) const fn is_set(self) -> bool {
         self.was_accepted || self.failed_logins < 2
     }
 
     pub(crate) const fn login_succeeded(&mut self) {
         self.was_accepted = self.is_set();
+        self.failed_logins = 0;
     }
 
     pub(crate) const fn login_failed(&mut self) {

@@ -152,13 +152,11 @@ fn spec_of(state: &State, outlet: &Outlet) -> Result<ConsumerSpec, Refusal> {
     })
 }
 
-/// The brokers whose publications a bridge does not fetch, because links bring them. A link with filters may not, and a duplicate is
-/// better than a loss.
+/// The brokers whose publications a bridge does not fetch, because links bring them. Filters, permissions and scopes anywhere on the
+/// route can prevent that, so only the operator can say so.
 fn own_network(state: &State, name: &str) -> Vec<String> {
-    let mut links = state.links.table.values().map(|link| &link.settings);
-    let has_filters = links.any(|link| !link.include.is_empty() || !link.exclude.is_empty());
     let setting = configure::plain::<BridgeSettings>(state, name).and_then(|it| it.fetch_from_network);
-    if setting.unwrap_or(has_filters) {
+    if setting.unwrap_or(true) {
         return Vec::new();
     }
     let rosters = &state.links.rosters;

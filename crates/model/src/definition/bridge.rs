@@ -163,8 +163,8 @@ pub struct BridgeSettings {
     /// A name for the server, used to detect loops. Give all bridges to one server the same name.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub server_name: Option<String>,
-    /// Whether it fetches publications that other brokers of this network have sent to the server. Without it: only if a link of this
-    /// broker has include or exclude.
+    /// Whether it fetches publications that other brokers of this network have sent to the server. It does by default. Set false
+    /// if links carry the same topics.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub fetch_from_network: Option<bool>,
     /// The client id at the server, which owns the session and the durable subscriptions there. Blank: postroad:BROKER:BRIDGE.

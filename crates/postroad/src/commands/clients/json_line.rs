@@ -91,7 +91,7 @@ impl Written {
         match (name, &self.amqp) {
             ("amqp", _) => self.amqp = Some(read_amqp(input)?),
             ("body", Some(message)) if input.is_string()? => {
-                self.body = message.read_body(input)?.map(Json::String)
+                self.body = message.read_body(input)?.map(Json::String);
             }
             ("body", None) if input.is_string()? => self.body = Some(input.string()?.into()),
             ("body", _) => {
