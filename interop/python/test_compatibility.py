@@ -103,6 +103,26 @@ def an_auto_created_queue_inherits_the_attempt_limit(make):
     return b.show("queues", "jobs")["max_delivery_attempts"] == 2
 
 
+@probe("network-dedupe", before=["of B", "of A"], after=["of B"])
+def two_sites_use_the_same_message_id(make):
+    a, b = make(name="A"), make(name="B")
+    for broker in (a, b):
+        broker.queues("jobs", publisher_dedupe="message-id")
+        broker.connect().sender("jobs").send(f"of {broker.name}", id="1", durable=True)
+    a.connect().sender("jobs").send("end", id="2", durable=True)
+    a.link(b)
+    receiver = b.connect().receiver("jobs")
+    return list(iter(lambda: receiver.receive().body, "end"))
+
+
+@probe("stomp-headers", before=0, after=1)
+def a_stomp_message_gets_a_timestamp(make):
+    broker = make()
+    broker.queues("jobs")
+    Program(broker).send("/queue/jobs", "job")
+    return len(broker.connect().receiver("jobs", selector="JMSTimestamp > 0").drain())
+
+
 @probe("vendor-properties", before=(["first", "again", "_AMQ_SCHED_DELIVERY", "AMQ_SCHEDULED_TIME"], 2), after=(["first"], 4))
 def duplicate_ids_and_delivery_times(make):
     broker = make()

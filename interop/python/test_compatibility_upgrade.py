@@ -70,11 +70,31 @@ def test_upgrade_check_names_what_a_higher_value_affects(make_broker):
     assert report["compatibility"] == "0.2"
     assert changes["inbound-include"]["links"] == ["B"]
     assert changes["network-owners"]["queues"] == ["shared.print", "shared.auto"]
-    assert changes["inherited-settings"]["queues"] == ["shared.auto"]
+    assert changes["inherited-settings"]["queues"] == ["shared.print", "shared.auto"]
     assert changes["stomp-bare-topics"]["listeners"] == [f"stomp://127.0.0.1:{broker.stomp_port}", broker.api.root]
     assert "    links: B\n" in broker.cli(*check).stdout
     broker.configure(broker='compatibility = "0.4"')
     assert json.loads(broker.cli(*check, "--json").stdout)["changes"] == []
+
+
+def test_upgrade_check_lists_the_changes_of_a_value_that_is_already_in_the_file(make_broker):
+    broker = make_broker(name="B", broker='compatibility = "0.4"', start=False)
+    sites.unpack(RELEASES / "115e5c04/b-stopped.tar.gz", broker.folder)
+    assert "network-owners" in broker.cli("upgrade", "check", str(broker.data), "--config", str(broker.config)).stdout
+
+
+def test_the_deepest_legal_selector_works_after_a_crash(broker):
+    selector = "(n = 2 OR " * 64 + "n = 1" + ")" * 64
+    broker.channels("events")
+
+    def subscriber():
+        return broker.connect("reader").receiver("events", capability="topic", name="s", durable=True, selector=selector)
+
+    subscriber()
+    for number in [0, 1]:
+        broker.connect().sender("events").send(number, properties={"n": number}, durable=True)
+    broker.restart()
+    assert subscriber().accept(1) == [1]
 
 
 def linked(make_broker, at_a, at_b, **options):
@@ -115,7 +135,7 @@ def test_a_link_for_addressed_messages_is_not_stuck(make_broker):
 
 
 def test_exclude_also_stops_inbound_messages_at_0_2(make_broker):
-    a, b = linked(make_broker, {"include": queues("orders", "invoices")}, {"exclude": queues("orders")}, broker=OLD)
+    a, b = linked(make_broker, {}, {"exclude": queues("orders")}, broker=OLD)
     orders = b.connect().receiver("orders")
     for queue in ["orders", "invoices"]:
         a.connect().sender(queue).send(queue)
@@ -142,6 +162,12 @@ def test_a_broker_at_0_2_and_its_peer_each_serve_their_own_consumer(settings, fi
         sender.connect().sender("remote").send_all(range(5), **fields)
         assert receiver.accept(5) == list(range(5))
         receiver.close()
+    # So does a site whose consumer selects other messages.
+    if fields:
+        old.connect().receiver("remote", credit=9, selector="size > 5")
+        receiver = peer.connect().receiver("remote", credit=9)
+        old.connect().sender("remote").send_all(range(5), group_id="h")
+        assert receiver.accept(5) == list(range(5))
     assert "has not agreed in time" not in old.tail() + peer.tail()
 
 

@@ -138,5 +138,6 @@ def test_transactions_bridges_virtual_topics_and_network_subscriptions_are_kept(
     worker = sites_0_3.worker(c)
     assert worker.connect()
     receivers = [there.receiver("bridged"), client.receiver(sites_0_3.VIRTUAL_QUEUE, capability="queue"), sites_0_3.subscriber(d)]
-    assert [*(receiver.accept(3) for receiver in receivers), worker.take(3)] == [[f"{topic} {part}" for part in [1, 2, 3]] for topic in topics]
+    received = [*(receiver.accept(3) for receiver in receivers), worker.take(3)]
+    assert received == [[f"{topic} {part}" for part in [1, 2, 3]] for topic in topics]
     assert sorted(client.receiver(f"news/{part}", capability="topic").receive().body for part in [1, 2]) == ["state 1", "state 2"]

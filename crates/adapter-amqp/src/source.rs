@@ -401,7 +401,11 @@ mod tests {
             let default_outcome = Some(Outcome::Rejected { error: Some(error) });
             let address = Some(String::from("q"));
             let source = Source { address, default_outcome, ..Source::default() };
-            assert_eq!(read(&Attach::default(), &source, &Names::default()).is_ok(), taken, "{len} bytes");
+            assert_eq!(
+                read(&Attach::default(), &source, &Names::default(), Compatibility::NEWEST).is_ok(),
+                taken,
+                "{len} bytes"
+            );
         }
         let mut annotations = Fields::new();
         annotations.insert("note", "x".repeat(2_000));
@@ -411,6 +415,6 @@ mod tests {
             message_annotations: Some(annotations),
         });
         let source = Source { address: Some(String::from("q")), default_outcome, ..Source::default() };
-        assert!(read(&Attach::default(), &source, &Names::default()).is_err());
+        assert!(read(&Attach::default(), &source, &Names::default(), Compatibility::NEWEST).is_err());
     }
 }

@@ -85,7 +85,7 @@ pub(crate) fn draft(
         delay: until.or(delay.filter(|delay| *delay != Delay::For(0))),
         group: text("JMSXGroupID").or_else(|| mapped("_AMQ_GROUP_ID").map(str::to_owned)),
         group_sequence: mapped("JMSXGroupSeq").and_then(|it| it.parse().ok()).map(i32::cast_unsigned),
-        created_at: mapped("timestamp").and_then(timestamp).or(Some(now)),
+        created_at: mapped("timestamp").and_then(timestamp).or(maps_headers.then_some(now)),
         // It is a property, too, so that selectors find it under both names.
         subject: text("type"),
     })

@@ -59,8 +59,8 @@ pub enum Scope {
     LinksWithInclude,
     /// Queues whose messages may cross a link.
     SharedQueues,
-    /// Auto-created queues whose messages may cross a link.
-    SharedAutoCreatedQueues,
+    /// Queues with `publisher_dedupe` whose messages may cross a link.
+    SharedDedupingQueues,
     /// Queues that take IBM MQ's publish/subscribe commands.
     CommandQueues,
     /// Listeners that serve one of these protocols, named as in `[[listener]]`.
@@ -125,9 +125,13 @@ behaviours! {
         before: "Each broker picks its own consumer for an exclusive queue or a message group.",
         after: "An exclusive queue or a message group has one consumer among all linked brokers.",
     }
-    InheritedSettings("inherited-settings", V0_3, Scope::SharedAutoCreatedQueues) {
+    InheritedSettings("inherited-settings", V0_3, Scope::SharedQueues) {
         before: "An auto-created queue has its own broker's defaults.",
         after: "An auto-created queue inherits `exclusive` and the redelivery settings from a peer's queue of the same name.",
+    }
+    NetworkDedupe("network-dedupe", V0_3, Scope::SharedDedupingQueues) {
+        before: "`publisher_dedupe` ignores messages that another broker forwards on demand.",
+        after: "`publisher_dedupe` also drops forwarded messages with a known id, so ids must be unique across sites.",
     }
     VendorProperties("vendor-properties", V0_3, Scope::AllListeners) {
         before: "`_AMQ_DUPL_ID`, `_AMQ_SCHED_DELIVERY` and `ActiveMQ.Retain` are ordinary properties. So are `AMQ_SCHEDULED_TIME` \
@@ -141,7 +145,7 @@ behaviours! {
     }
     StompHeaders("stomp-headers", V0_3, Scope::Listeners(&["stomp"])) {
         before: "Selectors see STOMP headers as strings. `_AMQ_GROUP_ID`, `JMSXGroupSeq`, `timestamp` and `content-encoding` are \
-            ordinary properties. `activemq.retroactive` is ignored, and `amq-msg-type:TEXT` means bytes.",
+            ordinary properties, and messages get no timestamp. `activemq.retroactive` is ignored, and `amq-msg-type:TEXT` means bytes.",
         after: "Selectors read numbers and booleans in STOMP headers. `_AMQ_GROUP_ID`, `JMSXGroupSeq`, `timestamp` and \
             `content-encoding` set message fields. `activemq.retroactive:false` skips retained messages, and `amq-msg-type` ignores case.",
     }

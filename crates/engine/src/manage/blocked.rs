@@ -58,22 +58,22 @@ pub(super) fn blocked_links(state: &State) -> impl Iterator<Item = RestingView> 
     })
 }
 
-/// The reason why a queue can't cross a link whose `include` names it. The peer hides its consumers of such a queue.
+/// The reason why a queue that this end would send can't cross a link. The peer hides its consumers of such a queue.
 pub(super) fn why_queue_is_blocked(state: &State, queue: &str) -> Option<String> {
     state.links.table.values().find_map(|link| {
-        let is_named = !link.limits.include.is_empty()
-            && link.limits.crossing(DestinationKind::Queue, queue) != Crossing::Never;
-        if !link.sends() || !is_named {
+        if !link.sends() || link.limits.crossing(DestinationKind::Queue, queue) == Crossing::Never {
             return None;
         }
         let ends = peer_ends(state, link);
         if ends.is_empty() || ends.iter().any(|end| end.border.filters.pass_queue(queue)) {
             return None;
         }
+        if !has_include(state, link) && why_link_is_blocked(state, link).is_some() {
+            return None;
+        }
         let peer = link.neighbour_name()?;
         Some(format!(
-            "link '{}' includes the queue, but the filters at broker '{peer}' block it: {ADVICE}",
-            link.name
+            "no known consumer takes them, and 'include' or 'exclude' at broker '{peer}' blocks the queue"
         ))
     })
 }

@@ -135,7 +135,9 @@ pub(super) fn make_native(
     }
     check_object_name(name)?;
     settings.check(name)?;
-    storage.state.storable_selector(settings.selector.as_deref())?;
+    for selector in settings.earlier.iter().map(|(_, selector)| selector).chain([&settings.selector]) {
+        storage.state.storable_selector(selector.as_deref())?;
+    }
     if let Some(key) = storage.state.find_object(store, &Owner::Native, name) {
         return check_same(&storage.state, key, name, &settings).map(|()| (key, false));
     }

@@ -7,6 +7,7 @@ use crate::storage::Storage;
 use crate::store::Store;
 use postroad_model::compatibility::{Compatibility, Scope};
 use postroad_model::definition::{Crossing, DestinationKind, topics_of_queue};
+use postroad_model::settings::PublisherDedupe;
 use postroad_record::{MadeBy, Record};
 
 /// The record level of release 0.3. Existing data of a lower level comes from 0.1 or 0.2.
@@ -62,8 +63,8 @@ impl Engine {
             let Some(queue) = store.queue() else { continue };
             let is_in_scope = match scope {
                 Scope::SharedQueues => is_shared(state, &store),
-                Scope::SharedAutoCreatedQueues => {
-                    matches!(store.made_by, MadeBy::FirstUse | MadeBy::Transit) && is_shared(state, &store)
+                Scope::SharedDedupingQueues => {
+                    store.publisher_dedupe() == PublisherDedupe::MessageId && is_shared(state, &store)
                 }
                 Scope::CommandQueues => queue.settings.stream,
                 Scope::LinksWithInclude | Scope::Listeners(_) | Scope::AllListeners | Scope::CommandLine => {

@@ -288,6 +288,10 @@ impl Mending {
     /// `lost_state` says that a part of a checkpoint is lost.
     pub fn finish(mut self, lost_state: bool, can_read: &mut dyn FnMut(&StoredBody) -> bool) -> Mended {
         self.end_orphans();
+        if self.engine.state().broker_id == [0; 16] {
+            let text = "the default compatibility: if this broker ran at 0.2, write compatibility = \"0.2\" in [broker]";
+            self.lost.insert(text.to_owned());
+        }
         let bodies = &mut self.engine.storage().state.bodies;
         bodies.sweep();
         let mut unreadable = BTreeSet::new();

@@ -1,9 +1,10 @@
 //! Selectors in the journal: every cluster member must be able to read them, and none may turn into "no filter".
 
 use super::broker::Broker;
-use super::script::continue_with;
+use super::script::{attempted, continue_with};
 use crate::{Engine, ReplayError};
 use postroad_model::id::{JobKey, JoinKey, ObjectKey, StoreKey};
+use postroad_model::refusal::Code;
 use postroad_model::settings::{JoinSettings, NamedObjectSettings};
 use postroad_record::{FramePlace, MadeBy, Owner, Record, Work};
 
@@ -75,10 +76,12 @@ fn new_syntax_is_stored_only_when_all_members_read_it() {
             "channel c\nqueue q\nqueue other\njoin c->q\nobject c::shared type=shared",
         );
         let level = std::mem::replace(&mut broker.engine.broker.storage.state.level, 1);
-        continue_with(
-            &mut broker,
-            &format!("{line}{SELECTOR} => NOT_SUPPORTED\nconsume B q selector={SELECTOR}"),
+        assert_eq!(
+            attempted(&mut broker, &format!("{line}{SELECTOR}")).unwrap_err().code,
+            Code::NotSupported,
+            "{line}"
         );
+        attempted(&mut broker, &format!("consume B q selector={SELECTOR}")).unwrap();
         broker.engine.broker.storage.state.level = level;
         continue_with(&mut broker, &format!("{line}{SELECTOR}"));
     }

@@ -71,7 +71,7 @@ fn load(file: &Path) -> Outcome<Config> {
     let options = Options { allow_open_remote: true, ..Options::default() };
     let (config, report) = postroad_config::load(file, &options);
     for finding in &report.diagnostics {
-        print::note(&format!("{finding}\n"));
+        finding.to_string().lines().for_each(print::note);
     }
     config.ok_or_else(|| Failure::failed(format!("{} has errors", file.display())))
 }
@@ -86,7 +86,9 @@ fn as_json(PendingChange { change, links, queues, listeners }: &PendingChange) -
 fn describe(report: &UpgradeReport, has_config: bool, lines: &mut Vec<String>) {
     let proviso = if has_config { "" } else { ", unless its configuration file names another value" };
     lines.push(format!("the broker runs at compatibility {}{proviso}", report.compatibility));
-    for value in Compatibility::ALL.into_iter().filter(|value| *value > report.compatibility) {
+    let is_pending =
+        |value: &Compatibility| report.pending.iter().any(|pending| pending.change.since == *value);
+    for value in Compatibility::ALL.into_iter().filter(is_pending) {
         let mut changes = Vec::new();
         for pending in report.pending.iter().filter(|pending| pending.change.since == value) {
             let parts = affected(pending, has_config);

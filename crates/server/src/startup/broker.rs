@@ -467,7 +467,8 @@ pub(crate) fn spawn<F: Future<Output = ()> + 'static>(
     name: &str,
     task: impl FnOnce() -> F + Send + 'static,
 ) -> Result<JoinHandle<()>, ServeError> {
-    let thread = std::thread::Builder::new().name(format!("postroad-{name}"));
+    // The default of 2 MiB is too small for the deepest legal selector in an unoptimised build. Unused pages cost no memory.
+    let thread = std::thread::Builder::new().name(format!("postroad-{name}")).stack_size(8 << 20);
     let runtime =
         tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(ServeError::Thread)?;
     let run = move || {

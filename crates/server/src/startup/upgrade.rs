@@ -7,6 +7,9 @@ use postroad_config::{Config, Listener, Protocol};
 use postroad_model::compatibility::{Behaviour, Change, Compatibility, Scope};
 use std::path::Path;
 
+/// The record level of the first release with `[broker] compatibility`.
+const LEVEL_OF_0_4: u8 = 3;
+
 /// The result of starting this version on a data directory.
 #[derive(Debug)]
 pub struct UpgradeReport {
@@ -14,7 +17,7 @@ pub struct UpgradeReport {
     pub status: StatusView,
     /// The value at which the broker would run.
     pub compatibility: Compatibility,
-    /// The changes that a higher value would bring.
+    /// The changes that this value, or a higher one, would bring.
     pub pending: Vec<PendingChange>,
 }
 
@@ -39,8 +42,14 @@ pub fn check_upgrade(folder: &Path, config: Option<&Config>) -> Result<UpgradeRe
     let engine = look(folder)?;
     let configured = config.and_then(|config| config.broker.compatibility);
     let compatibility = configured.unwrap_or_else(|| engine.default_compatibility());
+    // Earlier releases have no such key, so a value in the file is itself a change for their data.
+    let current = if engine.level() < LEVEL_OF_0_4 {
+        compatibility.min(engine.default_compatibility())
+    } else {
+        compatibility
+    };
     let mut pending = Vec::new();
-    for behaviour in Behaviour::ALL.iter().filter(|behaviour| !compatibility.has(**behaviour)) {
+    for behaviour in Behaviour::ALL.iter().filter(|behaviour| !current.has(**behaviour)) {
         let change = behaviour.change();
         let listeners = config.iter().flat_map(|config| &config.listeners);
         pending.push(PendingChange {

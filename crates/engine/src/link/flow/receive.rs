@@ -32,6 +32,7 @@ use crate::topic::mark::Mark;
 use crate::topic::{copy, heir, kept, network, publish, retained};
 use postroad_engine_api::foreign::ForeignArrival;
 use postroad_model::address::Options;
+use postroad_model::compatibility::Behaviour;
 use postroad_model::definition::DestinationKind;
 use postroad_model::id::{EventId, InflowKey, Origin, StoreKey, StoreUid};
 use postroad_model::message::Incoming;
@@ -683,7 +684,7 @@ fn pinned(state: &State, store: StoreKey, carried: &Carried) -> Option<Arc<Trans
 fn known_by<'m>(state: &State, store: StoreKey, message: &'m Incoming, carried: &Carried) -> Option<&'m str> {
     let id = message.message_id.as_deref()?;
     if !is_addressed(carried) || home::is_returning(&carried.path) {
-        return carried.known_by_id.then_some(id);
+        return (carried.known_by_id && state.compatibility.has(Behaviour::NetworkDedupe)).then_some(id);
     }
     let dedupes = state.store(store)?.publisher_dedupe() == PublisherDedupe::MessageId;
     (dedupes && carried.path.is_empty()).then_some(id)

@@ -15,6 +15,7 @@ use crate::store::Store;
 use crate::store::event_log::Entry;
 use crate::topic::retained;
 use postroad_model::address::{Address, Kind, at_broker};
+use postroad_model::compatibility::Behaviour;
 use postroad_model::definition::Right;
 use postroad_model::id::{BrokerId, EventId, FlowKey, StoreKey};
 use postroad_model::message::Message;
@@ -217,6 +218,7 @@ impl<'a> Giver<'a> {
                 failed,
                 counted,
                 known_by_id: extra.message_id.is_some()
+                    && state.compatibility.has(Behaviour::NetworkDedupe)
                     && (!store.is_transmission() || home::is_returning(&extra.path)),
             },
         };

@@ -225,10 +225,11 @@ pub(crate) fn review(broker: &mut Broker, name: &Arc<str>) {
     if circle::is_local(broker.storage.state.compatibility, name) {
         // A passive member asks for nothing on behalf of its consumers.
         here = Here {
-            first: here.first,
-            takers: here.takers,
-            has_leftovers: here.has_leftovers,
-            ..Here::default()
+            rank: None,
+            latest_attach: 0,
+            is_defined_exclusive: false,
+            groups: Keys::default(),
+            ..here
         };
     }
     let state = &mut broker.storage.state;

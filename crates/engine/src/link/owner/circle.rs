@@ -2,7 +2,7 @@
 //!
 //! A broker at compatibility 0.2 picks its consumers locally, and stays outside like one of release 0.2. Release 0.3 can't tell that,
 //! and waits for its answers. So in a circle with a broker of 0.3 it is a passive member: it answers claims and accepts offered
-//! groups, but routes by the agreed owners only while it has no consumer of its own.
+//! groups, and forwards nothing that has no owner yet. Its own consumers ignore the owners.
 
 use crate::link::roster::KEEPS;
 use postroad_model::compatibility::{Behaviour, Compatibility};

@@ -50,9 +50,6 @@ pub(crate) fn circle_of(state: &mut State, queue: &str) -> BTreeSet<BrokerId> {
 /// The owner of a message of a queue. One that is not in memory counts as having no group.
 pub(crate) fn owner_of(state: &State, store: &Store, event: &StoredEvent) -> Owner {
     let (queue, Some(owners)) = (store.expect_queue(), owners_of(store)) else { return Owner::Any };
-    if circle::is_local(state.compatibility, &store.name) && !queue.rings.is_empty() {
-        return Owner::Any;
-    }
     let Some(key) =
         owners.key_of(queue, state.bodies.get(event.body)).filter(|_| event.destination().is_none())
     else {
@@ -67,6 +64,9 @@ pub(crate) fn owner_of(state: &State, store: &Store, event: &StoredEvent) -> Own
     let Some(&(owner, _)) = owners.known.others.iter().find(|(_, keys)| keys.has(key)) else {
         return Owner::Unsettled(key);
     };
+    if circle::is_local(state.compatibility, &store.name) && !queue.rings.is_empty() {
+        return Owner::Any;
+    }
     // As on one broker, a message that the owner of its group does not select, or has refused, is for all others (QU-11).
     let was_passed_on = replay::passed(event).is_some_and(|path| path.contains(&owner));
     let is_not_for = |there: &RemoteConsumers| {
@@ -82,6 +82,9 @@ pub(crate) fn owner_of(state: &State, store: &Store, event: &StoredEvent) -> Own
 
 /// Whether a consumer here that wants a message must not have it now. If its key has no owner, this broker will claim it.
 pub(crate) fn is_kept_from_consumers(state: &State, store: &Store, id: EventId) -> bool {
+    if circle::is_local(state.compatibility, &store.name) {
+        return false;
+    }
     match (owner_of(state, store, &store.log[id].event), owners_of(store)) {
         (Owner::Unsettled(key), Some(owners)) => {
             let mut wishes = owners.wishes.borrow_mut();

@@ -124,9 +124,7 @@ fn wanted_by(
         |text: &Arc<str>| known.get(&**text).copied().cloned().or_else(|| Selector::parse(text).ok());
     let (mut demand, mut consumers) = (Vec::new(), Vec::new());
     for wanting in network.demand(of) {
-        // A newer peer may use syntax that is unknown here. It then gets all messages, and applies its selectors itself.
-        let selectors: Option<Vec<Selector>> = wanting.wanted.selectors().iter().map(selector).collect();
-        let selectors = selectors.into_iter().flatten().collect();
+        let selectors = wanting.wanted.selectors().iter().filter_map(selector).collect();
         demand.push(RemoteConsumers {
             broker: wanting.broker,
             selectors,
