@@ -199,7 +199,10 @@ impl Document {
 
     /// The text, with everything above it that needs a person.
     pub(crate) fn text(mut self, source: &str, account: &Account) -> String {
-        self.table(Head::Broker).set("compatibility", Compatibility::NEWEST.as_str());
+        // A result without `[broker]` is a fragment, which is appended to a file that has that table.
+        if self.count(Head::Broker) > 0 {
+            self.table(Head::Broker).set("compatibility", Compatibility::NEWEST.as_str());
+        }
         let mut text =
             format!("# Imported from {source}. Check it with 'postroad check' before you use it.\n");
         let open = open(account);

@@ -113,6 +113,7 @@ const BROKER: &str = r##"<?xml version="1.0"?>
 const CONFIG: &str = r##"[broker]
 name = "b1"
 dead_letter_queue = "ActiveMQ.DLQ"
+compatibility = "0.4"
 
 [[listener]]
 protocol = "openwire"
