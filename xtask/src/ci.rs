@@ -41,7 +41,6 @@ const TESTS: &[Lane] = &[
     &[
         stage("cargo test", |workspace, report| rust::test(workspace, &[], report)),
         stage("python", |workspace, report| interop::run(workspace, &["python".into()], report)),
-        stage("parity", interop::parity_tests),
     ],
     &[
         stage("java", |workspace, report| interop::run(workspace, &["java".into()], report)),
@@ -51,6 +50,7 @@ const TESTS: &[Lane] = &[
         stage("go", |workspace, report| interop::run(workspace, &["go".into()], report)),
         stage("console", |workspace, report| interop::run(workspace, &["console".into()], report)),
         stage("soaks", soak::ci),
+        stage("parity", interop::parity_tests),
     ],
 ];
 
