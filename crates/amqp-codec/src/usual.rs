@@ -70,7 +70,8 @@ impl<'a> Elements<'a> {
     }
 
     /// The next field, which may be null or left out. `read` gives a value and the bytes behind it.
-    #[inline]
+    #[expect(clippy::inline_always, reason = "a call costs more than the field")]
+    #[inline(always)]
     fn field<T>(&mut self, read: impl FnOnce(&'a [u8]) -> Option<(T, &'a [u8])>) -> Option<Option<T>> {
         let Some(left) = self.left.checked_sub(1) else { return Some(None) };
         let (value, rest) = match self.rest {

@@ -85,11 +85,13 @@ pub(crate) struct Noted {
 }
 
 /// Reads a message-annotations section that was checked; an empty one is none.
+#[inline]
 pub(crate) fn note(annotations: &[u8]) -> Result<Noted, Refusal> {
+    if annotations.is_empty() { Ok(Noted::default()) } else { note_entries(annotations) }
+}
+
+fn note_entries(annotations: &[u8]) -> Result<Noted, Refusal> {
     let mut noted = Noted::default();
-    if annotations.is_empty() {
-        return Ok(noted);
-    }
     let mut until = None;
     for entry in map_entries(annotations).map_err(bad_message)? {
         let entry = entry.map_err(bad_message)?;

@@ -561,10 +561,11 @@ pub fn bad_message(error: DecodeError) -> Refusal {
 fn check_maps(sent: &[u8], sections: &Sections, from_neighbour: bool) -> Result<Asks, Refusal> {
     // The link reads the delivery annotations of a neighbour itself, and they end there.
     let delivery = sections.delivery_annotations.filter(|_| !from_neighbour);
-    let annotations = [delivery, sections.message_annotations, sections.footer];
-    for section in annotations.into_iter().flatten() {
-        check_annotations(sent, section).map_err(bad_message)?;
-    }
+    let check =
+        |section: Option<Span>| section.map_or(Ok(()), |it| check_annotations(sent, it).map_err(bad_message));
+    check(delivery)?;
+    check(sections.message_annotations)?;
+    check(sections.footer)?;
     let Some(section) = sections.application_properties else { return Ok(Asks::default()) };
     Asks::read(sent, section)
 }

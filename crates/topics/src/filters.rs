@@ -345,7 +345,7 @@ impl<K: Ord + Copy> Filters<K> {
         } else {
             self.reach(ROOT, &mut at);
         }
-        for level in topic.split('/') {
+        for level in levels_of(topic) {
             let level = self.levels.get(level).map(|level| level.number);
             next.clear();
             self.steps.set(self.steps.get() + at.len() as u64);
@@ -511,4 +511,15 @@ fn reseed<T: Eq + std::hash::Hash, V>(old: &mut Table<T, V>, seed: u64) {
     let mut new = table(seed);
     new.extend(std::mem::take(old));
     *old = new;
+}
+
+/// The same as `topic.split('/')`, which is made for long texts and costs several times as much for a short level.
+fn levels_of(topic: &str) -> impl Iterator<Item = &str> {
+    let mut rest = Some(topic);
+    std::iter::from_fn(move || {
+        let text = rest?;
+        let end = text.bytes().position(|byte| byte == b'/').unwrap_or(text.len());
+        rest = text.get(end + 1..);
+        text.get(..end)
+    })
 }

@@ -56,6 +56,7 @@ impl Header {
     ///
     /// # Errors
     /// When the section is no header. Offsets count from the start of `message`.
+    #[inline]
     pub fn read(message: &[u8], section: Span) -> Result<Self, DecodeError> {
         let bytes = section.of(message);
         let general = || Self::decode(&mut Reader::at(bytes, section.range().start));

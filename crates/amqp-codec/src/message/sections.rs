@@ -83,6 +83,7 @@ impl Sections {
     ///
     /// # Errors
     /// When something is no section, or stands where it does not belong, or ends too early.
+    #[inline]
     pub fn scan(message: &[u8]) -> Result<Self, DecodeError> {
         let Some(sections) = Self::scan_usual(message) else { return Self::scan_any(message) };
         debug_assert_eq!(Self::scan_any(message), Ok(sections));

@@ -280,12 +280,16 @@ impl Broker {
     }
 
     /// Definitions have changed since the producer's address was resolved: it may mean another place now.
+    #[inline]
     pub(crate) fn place_again(&mut self, key: ProducerKey) -> Result<(), Refusal> {
         let now = self.storage.state.definitions_changed;
-        let Some(producer) = self.clients.producers.get(key).filter(|producer| producer.placed_by != now)
-        else {
-            return Ok(());
-        };
+        let is_stale = self.clients.producers.get(key).is_some_and(|producer| producer.placed_by != now);
+        if is_stale { self.resolve_again(key) } else { Ok(()) }
+    }
+
+    #[cold]
+    fn resolve_again(&mut self, key: ProducerKey) -> Result<(), Refusal> {
+        let (now, producer) = (self.storage.state.definitions_changed, &self.clients.producers[key]);
         let (before, conn) = (producer.store(), producer.conn);
         let Some(address) = producer.address.clone() else {
             before.map_or(Ok(()), |own| self.storage.state.check_own_temporary(self.user_of(conn), own))?;
@@ -343,7 +347,28 @@ impl Broker {
     }
 
     /// Gives a producer credit again, once what it sent is safe: that is the back-pressure.
+    #[inline]
     pub(crate) fn replenish(&mut self, key: ProducerKey, after: Step) {
+        if !self.has_ample_credit(key) {
+            self.renew_credit(key, after);
+        }
+    }
+
+    /// Whether a client has more than half of its window left, and nothing can take credit back. That holds after most messages.
+    #[inline]
+    fn has_ample_credit(&self, key: ProducerKey) -> bool {
+        let state = &self.storage.state;
+        self.clients.producers.get(key).is_some_and(|producer| {
+            let is_plain = producer.inflow.is_none() && producer.demand.is_none() && !producer.is_of_bridge;
+            is_plain
+                && producer.waits_for.is_none()
+                && producer.granted > producer.received + producer.window() / 2
+                && state.bodies.resident() <= state.settings.memory
+                && !producer.store().and_then(|store| state.store(store)).is_some_and(Store::blocks_producers)
+        })
+    }
+
+    fn renew_credit(&mut self, key: ProducerKey, after: Step) {
         let Some((conn, store)) = self.clients.producers.get(key).map(|it| (it.conn, it.store())) else {
             return;
         };

@@ -129,6 +129,8 @@ impl Broker {
     }
 
     /// Where a message goes: to the address of its producer, or to its own.
+    #[expect(clippy::inline_always, reason = "it saves copies of its result on the hot path")]
+    #[inline(always)]
     pub(crate) fn place_of_message(
         &mut self,
         conn: ConnId,

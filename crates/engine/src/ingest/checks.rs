@@ -11,11 +11,13 @@ use postroad_model::refusal::{Code, Refusal};
 impl Broker {
     /// Refuses a message that names another user than its sender's login, if the listener asks for that (AU-17). This is the first
     /// check of a client's message: a later refusal may keep the message as a dead letter.
-    #[inline]
+    #[expect(clippy::inline_always, reason = "it saves copies of its result on the hot path")]
+    #[inline(always)]
     pub(crate) fn check_user_id(&self, conn: ConnId, message: &Incoming) -> Result<(), Refusal> {
         if self.clients.checking_user_id.is_empty() { Ok(()) } else { self.compare_user_id(conn, message) }
     }
 
+    #[inline(never)]
     fn compare_user_id(&self, conn: ConnId, message: &Incoming) -> Result<(), Refusal> {
         let client = &self.clients.open(conn)?.client;
         if !client.checks_user_id {

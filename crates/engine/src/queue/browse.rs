@@ -128,6 +128,13 @@ impl State {
         if store.is_hidden {
             return self.topic_annotations(event);
         }
+        if extra.is_none()
+            && let DeliveredFrom::Queue { begins_group, .. } = from
+            && store.is_queue()
+            && !store.expose_origin()
+        {
+            return Annotations { begins_group, ..Annotations::default() };
+        }
         let channel = (!store.is_queue()).then(|| (store.name.clone(), event.id));
         let origin = store.expose_origin().then(|| {
             let origin = store.origin_of(event);
