@@ -114,14 +114,22 @@ def test_variables_set_a_preset_a_user_and_the_listeners(make_broker, monkeypatc
     queue = broker.show("queues", "orders")
     assert (queue["max_delivery_attempts"], queue["max_priority"], queue["expiry_queue"]) == (7, 0, "ActiveMQ.DLQ")
     assert broker.cli("config", "diff").stdout.strip() == SAME
+    exported = broker.cli("config", "export").stdout
     broker.stop()
     # A forgotten variable does not open the data.
     for forgotten in ("POSTROAD_ADMIN_USER", "POSTROAD_ADMIN_PASSWORD"):
         launch_without_file(broker, **{name: value for name, value in variables.items() if name != forgotten})
         assert broker.process.wait(timeout=60) == 1
-    launch_without_file(broker, **variables).await_ready()
-    assert broker.cli("receive", "orders", "--count", "1").stdout.strip() == "x"
+    # The export has the name, the data directory and the listeners.
+    broker.config.write_text(exported)
+    monkeypatch.setenv("POSTROAD_ADMIN_PASSWORD", "secret")
+    assert broker.start().cli("receive", "orders", "--count", "1").stdout.strip() == "x"
     proves("CFG-9")
+
+
+def test_a_password_without_an_administrator_starts_no_open_broker(make_broker):
+    broker = launch_without_file(make_broker(start=False), POSTROAD_ADMIN_PASSWORD="secret")
+    assert broker.process.wait(timeout=60) == 1 and "POSTROAD_ADMIN_USER" in broker.tail()
 
 
 def test_a_preset_removes_nothing_that_a_file_defined(make_broker):

@@ -67,6 +67,8 @@ pub struct Config {
     pub users: Vec<User>,
     /// The tables that are no definitions, as a file with `expand_env` writes them, without secrets.
     pub tables: postroad_model::fields::Members,
+    /// The settings of definitions that come from environment variables.
+    pub references: crate::variables::References,
     /// The flags of `serve` that override the file.
     pub overrides: Overrides,
 }
@@ -151,6 +153,7 @@ impl Config {
             definitions: Vec::new(),
             users: Vec::new(),
             tables: Default::default(),
+            references: Default::default(),
             overrides: Overrides::default(),
         }
     }

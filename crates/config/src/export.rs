@@ -1,6 +1,6 @@
 //! Writes the definitions and settings of a running broker as a configuration file without secrets.
 
-use crate::config::{Config, SecurityMode};
+use crate::config::{Config, Listener, ListenerOptions, SecurityMode};
 use crate::save::{key_of, toml};
 use crate::variables;
 use postroad_api::Written;
@@ -51,17 +51,26 @@ pub(crate) fn process_tables(mut root: Members) -> Members {
 }
 
 fn hide_secrets(title: &str, table: &mut Members) {
-    let owner = table
-        .get("name")
-        .and_then(Value::as_str)
-        .map_or_else(|| title.to_owned(), |name| format!("{title}_{name}"));
-    let plain = |c: char| if c.is_ascii_alphanumeric() { c.to_ascii_uppercase() } else { '_' };
-    let variable: String = SECRET_PREFIX.chars().chain(owner.chars().map(plain)).collect();
+    let name = table.get("name").and_then(Value::as_str).map(|name| format!("_{}", variable_part(name)));
+    let variable = format!("{SECRET_PREFIX}{}{}", title.to_ascii_uppercase(), name.unwrap_or_default());
     for (secret, instead) in SECRETS {
         if table.remove(secret).is_some() {
             table.insert(instead.to_owned(), variable.as_str().into());
         }
     }
+}
+
+/// A name as part of an environment variable. No two names give the same text, or two users would share a password: `app-1` is
+/// `APP_1`, and any byte but a small letter, a digit or a hyphen between those is `__` and its hexadecimal value.
+fn variable_part(name: &str) -> String {
+    let bytes = name.as_bytes();
+    let is_plain = |at: usize| bytes.get(at).is_some_and(|it| it.is_ascii_lowercase() || it.is_ascii_digit());
+    let part = |(at, &byte): (usize, &u8)| match byte {
+        _ if is_plain(at) => char::from(byte.to_ascii_uppercase()).to_string(),
+        b'-' if at > 0 && is_plain(at - 1) && is_plain(at + 1) => "_".to_owned(),
+        _ => format!("__{byte:02X}"),
+    };
+    bytes.iter().enumerate().map(part).collect()
 }
 
 /// The tables in force: those of the start, with the live settings of the latest reload.
@@ -80,7 +89,26 @@ fn in_force(started: &Config, reloaded: &Config) -> Members {
     if started.is_bare() {
         tables.insert("auto_create".to_owned(), json!({ "enabled": true }));
     }
+    // Without a file, these come from flags and variables.
+    if started.development {
+        let broker = tables.entry("broker").or_insert_with(|| json!({}));
+        broker["name"] = json!(started.broker.name);
+        broker["data_dir"] = json!(absolute(&started.data_dir).as_ref().unwrap_or(&started.data_dir));
+        tables.insert("listener".to_owned(), started.listeners.iter().map(listener).collect());
+    }
     tables
+}
+
+fn listener(listener: &Listener) -> Value {
+    let usual = json!(ListenerOptions::default());
+    let mut table = json!(listener.options).as_object().cloned().unwrap_or_default();
+    table.retain(|key, value| usual.get(key) != Some(value));
+    let Listener { host, port, .. } = listener;
+    let address = if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") };
+    table.insert("protocol".to_owned(), json!(listener.protocol));
+    table.insert("address".to_owned(), address.into());
+    table.extend(listener.tls.then(|| ("tls".to_owned(), true.into())));
+    table.into()
 }
 
 fn unusual<S: Settings>(settings: &S) -> Value {
@@ -189,7 +217,12 @@ pub fn export(started: &Config, reloaded: &Config, defaults: &Defaults, definiti
         settings.iter_mut().for_each(|(key, value)| unanchor(key, value, folder));
         let object = name.split_once("::").filter(|_| *noun == Noun::NamedObject);
         settings.insert("name".to_owned(), object.map_or(name.as_str(), |(_, name)| name).into());
-        settings.values_mut().for_each(variables::escape);
+        for (setting, value) in &mut settings {
+            match key_of(*noun).and_then(|title| reloaded.references.written(title, name, setting, value)) {
+                Some(written) => value.clone_from(written),
+                None => variables::escape(value),
+            }
+        }
         if let Some(key) = key_of(*noun) {
             push(&mut document, key, table_of(&settings));
         } else if let Some(channel) = document

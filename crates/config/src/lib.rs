@@ -51,6 +51,7 @@ pub use proxy::ProxySettings;
 pub use save::{Saved, save};
 pub use source::Position;
 pub use telemetry::{LogFormat, LogLevel, LogSettings, TraceSettings};
+pub use variables::References;
 
 #[cfg(test)]
 mod tests;

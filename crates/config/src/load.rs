@@ -50,10 +50,14 @@ fn read_files(files: &Files, file: &str, text: &str, options: &Options) -> (Opti
     let sink = Sink::new(files.source());
     let (mut root, is_toml) = files.merged(&sink);
     let expands = variables::is_enabled(&mut root, &sink);
-    let mut tables = export::process_tables(table::members(&root));
+    let written = table::members(&root);
+    let mut references = variables::References::default();
     if expands {
         variables::expand(&mut root, &sink);
-    } else {
+        references = variables::References::between(&written, &table::members(&root));
+    }
+    let mut tables = export::process_tables(written);
+    if !expands {
         tables.values_mut().for_each(variables::escape);
     }
     // Without a file or a variable, further findings would mislead.
@@ -63,9 +67,9 @@ fn read_files(files: &Files, file: &str, text: &str, options: &Options) -> (Opti
     let at = Span { start: 0, end: 1 };
     let draft = read::document(Table::new(&sink, &root, "the file", at), &options.broker_name);
     if is_toml {
-        check::literals(&root, &sink);
+        check::literals(&root, expands, &sink);
         check::draft(&draft, options, &sink);
-        let config = Config { tables, ..draft.into_config() };
+        let config = Config { tables, references, ..draft.into_config() };
         let report = sink.into_report();
         return (Some(config).filter(|_| !report.has_errors()), report);
     }

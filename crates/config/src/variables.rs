@@ -2,6 +2,7 @@
 
 use crate::diagnostic::Sink;
 use crate::value::quote;
+use postroad_model::fields::Members;
 use postroad_model::refusal::Code;
 use serde_json::Value;
 use std::env::VarError;
@@ -13,6 +14,52 @@ pub(crate) const KEY: &str = "expand_env";
 
 /// The start of a reference to a variable.
 pub(crate) const OPEN: &str = "${";
+
+/// The settings of named tables that refer to variables. An export keeps the references, because a value may be a secret.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct References(Vec<Reference>);
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Reference {
+    title: String,
+    name: Value,
+    setting: String,
+    written: Value,
+    expanded: Value,
+}
+
+impl References {
+    /// Compares the root table before and after its expansion.
+    pub(crate) fn between(written: &Members, expanded: &Members) -> Self {
+        let mut found = Vec::new();
+        for (title, tables) in written {
+            let expanded = expanded.get(title).and_then(Value::as_array).into_iter().flatten();
+            for (written, expanded) in tables.as_array().into_iter().flatten().zip(expanded) {
+                let changed =
+                    written.as_object().into_iter().flatten().filter(|(key, it)| expanded[key] != **it);
+                found.extend(changed.map(|(setting, written)| Reference {
+                    title: title.clone(),
+                    name: expanded["name"].clone(),
+                    setting: setting.clone(),
+                    written: written.clone(),
+                    expanded: expanded[setting].clone(),
+                }));
+            }
+        }
+        Self(found)
+    }
+
+    /// A setting as the file writes it, if it refers to variables and still has their value.
+    pub(crate) fn written(&self, title: &str, name: &str, setting: &str, value: &Value) -> Option<&Value> {
+        // A file may write a list of one item without brackets.
+        let has_value = |it: &Value| {
+            it == value || value.as_array().is_some_and(|list| matches!(&list[..], [one] if one == it))
+        };
+        let mut named =
+            self.0.iter().filter(|it| it.title == title && it.name == name && it.setting == setting);
+        named.find(|it| has_value(&it.expanded)).map(|it| &it.written)
+    }
+}
 
 /// Removes the key from the root table, and returns its value.
 pub(crate) fn is_enabled(root: &mut DeTable<'_>, sink: &Sink<'_>) -> bool {

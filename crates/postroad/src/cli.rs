@@ -265,6 +265,12 @@ impl ServeCommand {
     }
 
     fn config_without_file(&self) -> Outcome<Config> {
+        let password = postroad_config::ADMIN_PASSWORD;
+        if self.admin_user.is_none() && !self.without_logins && std::env::var_os(password).is_some() {
+            return Err(Failure::failed(format!(
+                "{password} is set, but no administrator is named: set POSTROAD_ADMIN_USER too, or unset it"
+            )));
+        }
         Config::without_file(self.preset, self.admin_user.as_deref(), &Options::default())
             .map_err(|report| Failure::usage(report.to_string()))
     }

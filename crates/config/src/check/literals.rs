@@ -12,16 +12,16 @@ const PATHS: [&str; 6] = ["data_dir", "certificate", "key", "ca", "client_ca", "
 const SECRETS: [&str; 3] = ["password", "bind_password", "client_secret"];
 
 /// Warns of such values in a table and all tables in it.
-pub(crate) fn literals(table: &DeTable<'_>, sink: &Sink<'_>) {
-    table.iter().for_each(|(key, written)| value(key.get_ref(), written, sink));
+pub(crate) fn literals(table: &DeTable<'_>, is_expanded: bool, sink: &Sink<'_>) {
+    table.iter().for_each(|(key, written)| value(key.get_ref(), written, is_expanded, sink));
 }
 
-fn value(key: &str, written: &Spanned<DeValue<'_>>, sink: &Sink<'_>) {
+fn value(key: &str, written: &Spanned<DeValue<'_>>, is_expanded: bool, sink: &Sink<'_>) {
     match written.get_ref() {
-        DeValue::Table(table) => literals(table, sink),
-        DeValue::Array(items) => items.iter().for_each(|item| value(key, item, sink)),
+        DeValue::Table(table) => literals(table, is_expanded, sink),
+        DeValue::Array(items) => items.iter().for_each(|item| value(key, item, is_expanded, sink)),
         DeValue::String(text) => {
-            if let Some((doubt, advice)) = doubt(key, text) {
+            if let Some((doubt, advice)) = doubt(key, text, is_expanded) {
                 sink.warn(Code::BadValue, written.span().into(), format!("'{key}' {doubt}"), advice);
             }
         }
@@ -29,8 +29,8 @@ fn value(key: &str, written: &Spanned<DeValue<'_>>, sink: &Sink<'_>) {
     }
 }
 
-fn doubt(key: &str, text: &str) -> Option<(&'static str, String)> {
-    let has_variable = || text.split_once("${").is_some_and(|(_, rest)| rest.contains('}'));
+fn doubt(key: &str, text: &str, is_expanded: bool) -> Option<(&'static str, String)> {
+    let has_variable = || !is_expanded && text.split_once("${").is_some_and(|(_, rest)| rest.contains('}'));
     if SECRETS.contains(&key) {
         let advice = format!("write {key}_env = \"NAME\" or {key}_file = \"FILE\"");
         let is_encrypted = text.starts_with("ENC(") && text.ends_with(')');
