@@ -140,6 +140,9 @@ class Site:
                 item["ca"] = item.get("ca") and self.broker.folder / item["ca"]
                 if item.get("made_by") not in ("broker", "first-use"):
                     found[kind, item["name"]] = {key: item.get(key) for key in self.keys(kind)}
+                    if kind in ("queue", "channel"):
+                        sources = broker.api.must("GET", collection, item["name"]).get("sources", {})
+                        found[kind, item["name"]]["of policies"] = {key for key, it in sources.items() if it.startswith("policy")}
         return found
 
     def check(self):
@@ -239,6 +242,31 @@ def test_an_export_has_no_secrets_and_gives_an_empty_diff(make_broker, monkeypat
     broker.config.write_text(exported)
     assert broker.cli("config", "diff").stdout.strip() == SAME
     proves("CFG-4")
+
+
+def test_an_export_gives_each_user_a_variable_and_keeps_references_to_variables(make_broker, monkeypatch):
+    monkeypatch.setenv("TOKEN", "url-secret")
+    names = ["app-1", "app_1", "app.1", "APP-1", "app--1"]
+    users = "".join(f'[[user]]\nname = "{name}"\npassword = "p"\n' for name in names)
+    bridge = '[[bridge]]\nname = "b"\nenabled = false\naddress = "ws://127.0.0.1:1/m?token=${TOKEN}"\nfetch = [{ from = "a" }]\n'
+    broker = make_broker(users + bridge, start=False)
+    broker.config.write_text("expand_env = true\n" + broker.config.read_text())
+    broker.api.login = ("app-1", "p")
+    exported = broker.start().api.must("GET", "config", "export")["text"]
+    assert len({user["password_env"] for user in tomllib.loads(exported)["user"]}) == len(names)
+    assert "url-secret" not in exported and "token=${TOKEN}" in exported
+    broker.config.write_text(exported)
+    assert broker.api.must("GET", "config", "diff")["items"] == []
+
+
+def test_the_diff_tells_an_own_value_from_the_same_value_of_a_policy(make_broker):
+    broker = make_broker('[[policy]]\nqueue = ">"\nttl = "1h"\n[[queue]]\nname = "a"\n[[queue]]\nname = "b"\nttl = "1h"')
+    broker.api.must("PATCH", "queues", "a", body={"ttl": "1h"})
+    broker.api.must("PATCH", "queues", "b", body={"ttl": None})
+    items = broker.api.must("GET", "config", "diff")["items"]
+    assert [(it["name"], it["file"], it["runs"]) for it in items] == [("a", None, "1h"), ("b", "1h", None)]
+    assert broker.cli("config", "save").returncode == 0
+    assert broker.cli("config", "diff").stdout.strip() == SAME
 
 
 def test_save_keeps_an_edit_that_is_not_loaded_yet(make_broker):

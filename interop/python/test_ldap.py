@@ -137,6 +137,14 @@ def test_the_next_server_is_asked_and_a_new_login_brings_new_groups(directory, m
     proves("LGN-3")
 
 
+def test_the_diff_names_a_changed_bind_password(directory, make_broker):
+    broker = make_broker(settings(directory))
+    broker.api.login = ("root", "local")
+    broker.configure(settings(directory, bind_password="another"))
+    changes = broker.api.must("GET", "config", "diff")["settings"]
+    assert changes == [{"setting": "ldap.bind_password", "from": "(old)", "to": "(new)"}]
+
+
 def test_a_reload_that_changes_the_table_ends_its_logins(directory, make_broker):
     broker = make_broker(settings(directory))
     device = Device(broker.mqtt_port, user="olga", password=password_of("olga"))

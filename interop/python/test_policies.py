@@ -1,6 +1,7 @@
 """Policies by name pattern, as clients and operators see them."""
 
 import json
+import time
 
 import pytest
 
@@ -73,6 +74,58 @@ def test_a_change_that_discards_messages_says_how_many_and_needs_a_confirmation(
     policy(broker, "ttl", query="?discard=true", queue=">", ttl="1ms")
     eventually(lambda: broker.depth("logs.a", "queues"), 0)
     proves("POL-4", "POL-5")
+
+
+EVICTING = '[[policy]]\nqueue = ">"\ncapacity = 1\nhonour_capacity = false\n'
+
+
+def test_new_policies_spare_a_queue_whose_own_definition_is_held_back(make_broker):
+    broker = make_broker('[[queue]]\nname = "q"', broker='compatibility = "0.4"')
+    broker.connect().sender("q").send_all(list("abcdefghij"), durable=True)
+    broker.configure(f'{EVICTING}[[queue]]\nname = "q"\ncapacity = 9\nhonour_capacity = false', broker='compatibility = "0.4"')
+    plan = broker.api.must("POST", "config", "reload", query="?dry_run=true")
+    done = broker.api.must("POST", "config", "reload")
+    assert plan["created"] == done["created"] == [] and plan["refused"][0] == done["refused"][0]
+    assert broker.restart().depth("q", "queues") == 10
+
+
+@pytest.mark.parametrize("is_one_change", [True, False])
+def test_a_former_dead_letter_queue_keeps_its_messages(make_broker, is_one_change):
+    queues = '[[queue]]\nname = "dead"\n[[queue]]\nname = "source"\n'
+    broker = make_broker(f'{queues}dead_letter_queue = "dead"')
+    broker.connect().sender("dead").send_all(list("abc"), durable=True)
+    for text in [f'{EVICTING}{queues}dead_letter_queue = "dead"', EVICTING + queues][is_one_change:]:
+        broker.configure(text)
+        assert broker.cli("config", "reload").returncode == 0
+    assert shown(broker.restart(), "dead", "depth", "honour_capacity") == [(3, None), (True, None)]
+    assert [it["setting"] for it in broker.api.must("GET", "config", "diff")["items"]] == ["honour_capacity"]
+    broker.config.write_text(broker.api.must("GET", "config", "export")["text"])
+    assert broker.cli("config", "diff", "--exit-code").returncode == 0
+
+
+def test_a_changed_policy_has_reached_every_queue_when_the_broker_is_ready(make_broker):
+    queues = "".join(f'[[queue]]\nname = "q{number}"\n' for number in range(1_500))
+    broker = make_broker(EVICTING + queues)
+    broker.configure(EVICTING.replace("= 1", "= 9") + queues)
+    broker.restart().connect().sender("q999").send_all(list("abc"), durable=True)
+    assert broker.depth("q999", "queues") == 3
+    assert "run differently" not in broker.tail(10_000)
+
+
+def test_a_start_expires_nothing_by_the_former_policy(make_broker):
+    lasting = '[[queue]]\nname = "q"\n[[policy]]\nqueue = "q"\nttl = "{}"'
+    broker = make_broker(lasting.format("2s"))
+    broker.connect().sender("q").send("kept", durable=True)
+    sent = time.monotonic()
+    broker.kill()
+    broker.configure(lasting.format("1d"))
+    eventually(lambda: time.monotonic() > sent + 2)
+    assert broker.start().connect().receiver("q", credit=1).receive().body == "kept"
+
+
+def test_an_inherited_limit_yields_to_an_own_one_that_contradicts_it(make_broker):
+    broker = make_broker('[[queue]]\nname = "q"\nexpiry_max = "1m"\n[[policy]]\nqueue = "q"\nexpiry_min = "1h"')
+    assert broker.api.must("PATCH", "queues", "q", body={"capacity": 5})["expiry_min"] == "0"
 
 
 def test_dead_letter_queues_are_named_after_their_source_and_inherit_no_expiry(make_broker):
@@ -249,9 +302,20 @@ def test_only_a_manager_of_the_broker_and_of_the_pattern_changes_a_policy(make_b
     assert team.call("PUT", "policies", "p", body={"queue": "pay.x"}).status == 403
     assert team.call("GET", "inherited", "queue", "hr.x").status == 403
     assert team.must("PUT", "queues", "pay.in", body={})["dead_letter_queue"] == "dead.pay.in"
-    for body in ({"queue": "hr.>"}, {"queue": "a", "dead_letter_queue": "hr.{name}"}):
-        assert ops.call("PUT", "policies", "p", body=body).status == 403
-    ops.must("PUT", "policies", "p", body={"queue": "a"})
+    outlets = [{"queue": "a.>", "dead_letter_queue": name} for name in ("hr.{name}", "h{name}", "{name}.x")]
+    for body in [{"queue": pattern} for pattern in ("hr.>", "*.pay", "*", ">")] + outlets:
+        assert ops.call("PUT", "policies", "p", body=body).status == 403, body
+    ops.must("PUT", "policies", "p", body={"queue": "a.*", "dead_letter_queue": "dead.{name}"})
+
+
+def test_sending_to_a_queue_is_not_enough_to_switch_off_its_policy(make_broker):
+    entries = ['queue = "pay.>"\nallow = ["manage"]', 'queue = "hr.>"\nallow = ["send"]']
+    rights = "".join(f'[[authority]]\nwho = "user:team"\n{entry}\n' for entry in entries)
+    queues = '[[queue]]\nname = "hr.in"\n[[queue]]\nname = "hr.dead"\n[[policy]]\nqueue = "hr.in"\nttl = "1h"'
+    team = Rest(make_broker(f'[[user]]\nname = "team"\npassword = "p"\ngroups = []\n{rights}{queues}').http_port)
+    team.login = ("team", "p")
+    assert team.call("PUT", "queues", "pay.in", body={"dead_letter_queue": "hr.in"}).status == 403
+    team.must("PUT", "queues", "pay.in", body={"dead_letter_queue": "hr.dead"})
 
 
 def test_a_bad_policy_is_refused_with_its_line_and_changes_nothing(broker):

@@ -128,6 +128,16 @@ impl<C: Catalog> Policy<'_, C> {
         }
     }
 
+    /// One queue name or pattern for each part of a queue pattern that this person's entries can tell apart.
+    #[must_use]
+    pub fn queue_samples(&self, pattern: &str) -> Vec<String> {
+        let parts = self.entries.of(self.person).filter_map(|(on, ..)| match on {
+            On::Queue(entry) => intersection(pattern, entry),
+            _ => None,
+        });
+        parts.chain([pattern.to_owned()]).collect()
+    }
+
     /// One topic for each part of a filter that this person's entries can tell apart. Everything below the first wildcard counts.
     #[must_use]
     pub fn samples(&self, filter: &str) -> Vec<String> {
@@ -160,6 +170,23 @@ impl<C: Catalog> Policy<'_, C> {
         }
         samples
     }
+}
+
+/// The pattern of the queues that both patterns match; `None` if there are none.
+fn intersection(first: &str, second: &str) -> Option<String> {
+    let (mut first, mut second) = (first.split('.'), second.split('.'));
+    let mut levels = Vec::new();
+    loop {
+        match (first.next(), second.next()) {
+            (Some(">"), level) => break levels.extend(level.into_iter().chain(second)),
+            (level, Some(">")) => break levels.extend(level.into_iter().chain(first)),
+            (Some("*"), Some(level)) | (Some(level), Some("*")) => levels.push(level),
+            (Some(one), Some(other)) if one == other => levels.push(one),
+            (None, None) => break,
+            _ => return None,
+        }
+    }
+    Some(levels.join("."))
 }
 
 fn levels_before(filter: &str, separator: &str, wildcards: [&str; 2]) -> String {

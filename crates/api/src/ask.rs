@@ -218,7 +218,7 @@ table! {
         configure_policies(file: Arc<crate::Declared>) => Policy(PolicyRequest::Configure(file));
     }
     bool = Response::Pending(is_pending) => is_pending, {
-        policies_pending() => Policy(PolicyRequest::IsPending);
+        advance_policies() => Policy(PolicyRequest::Advance);
     }
     crate::Comparison = Response::Compared(comparison) => *comparison, {
         compare(definitions: Vec<Written>) => Compare(definitions);

@@ -32,8 +32,8 @@ pub enum PolicyRequest {
     },
     /// Applies the policies and defaults of the configuration file, all or nothing.
     Configure(Arc<Declared>),
-    /// Asks whether the latest change has yet to reach some destinations.
-    IsPending,
+    /// Brings the latest change to some more destinations. The response says whether to ask again.
+    Advance,
 }
 
 /// The definitions and defaults of a configuration file.

@@ -147,7 +147,7 @@ impl Operator<'_> {
                 },
                 Proposal::File(_) | Proposal::Definitions(_) => internal(),
             },
-            PolicyRequest::IsPending => FILTERED,
+            PolicyRequest::Advance => FILTERED,
             PolicyRequest::Configure(_) => internal(),
         }
     }
@@ -157,8 +157,7 @@ impl Operator<'_> {
         self.need(Manage, &Subject::Broker)?;
         let old = crate::manage::configure::plain::<PolicySettings>(self.state, name);
         for (target, pattern) in old.into_iter().chain(new).filter_map(PolicySettings::pattern) {
-            let subject = if target == PolicyTarget::Queue { Subject::Queue } else { Subject::Topics };
-            self.need(Manage, &subject(pattern.to_owned()))?;
+            self.parts_of(target, pattern).iter().try_for_each(|part| self.need(Manage, part))?;
         }
         let Some((new, (target, pattern))) = new.and_then(|new| Some((new, new.pattern()?))) else {
             return Ok(());
@@ -167,11 +166,36 @@ impl Operator<'_> {
             .iter()
             .filter_map(|setting| new.values.get(*setting)?.as_str())
             .filter(|it| !it.is_empty());
-        let source = if target == PolicyTarget::Queue { Subject::Queue } else { Subject::Topics };
         outlets.try_for_each(|outlet| {
-            self.need_either(Receive, Browse, &source(pattern.to_owned()))?;
-            self.need(Send, &Subject::Queue(outlet.replace(NAME_PLACEHOLDER, pattern)))
+            let sources = self.parts_of(target, pattern);
+            sources.iter().try_for_each(|source| self.need_either(Receive, Browse, source))?;
+            // `{name}` stands for any number of levels, and may be part of one.
+            let outlets = match outlet.split_once(NAME_PLACEHOLDER) {
+                Some((before, "")) if before.ends_with('.') && target == PolicyTarget::Queue => {
+                    format!("{before}{pattern}")
+                }
+                Some((before, _)) => {
+                    before.rsplit_once('.').map_or(">".to_owned(), |(it, _)| format!("{it}.>"))
+                }
+                None if self.state.protection_changes(outlet) => {
+                    self.need(Manage, &Subject::Queue(outlet.to_owned()))?;
+                    outlet.to_owned()
+                }
+                None => outlet.to_owned(),
+            };
+            self.parts_of(PolicyTarget::Queue, &outlets).iter().try_for_each(|part| self.need(Send, part))
         })
+    }
+
+    /// Subjects that together stand for all destinations of a policy's pattern.
+    fn parts_of(&self, target: PolicyTarget, pattern: &str) -> Vec<Subject> {
+        match (target, self.state.policy(self.principal)) {
+            (PolicyTarget::Queue, Some(policy)) => {
+                policy.queue_samples(pattern).into_iter().map(Subject::Queue).collect()
+            }
+            (PolicyTarget::Queue, None) => Vec::new(),
+            _ => vec![Subject::Topics(pattern.to_owned())],
+        }
     }
 
     fn topic(&self, request: &TopicRequest) -> Checked {
@@ -307,6 +331,10 @@ impl Operator<'_> {
             is_channel.then(|| channel(name)).into_iter().chain([self.state.subject_written(name, kind)])
         {
             self.need(Send, &target)?;
+            // An outlet inherits nothing that discards messages, so naming it can change its settings.
+            if self.state.protection_changes(name) {
+                self.need(Manage, &target)?;
+            }
             // Otherwise the setting would let its author read the source's messages.
             if [Receive, Browse]
                 .iter()

@@ -1,19 +1,23 @@
 //! Compares definitions of a configuration file with those that run, and plans their reload.
 
-use crate::admin::{Change, Changed, Comparison, Difference, Refused, Response, Thing, Written, changed};
+use crate::admin::{
+    Change, Changed, Comparison, Difference, Refused, Response, Sources, Thing, Written, changed,
+};
 use crate::manage::configure::{self, Words, plain};
 use crate::manage::{joins, topics};
 use crate::state::State;
 use crate::state::inherit::Heir;
+use crate::store::Store;
 use postroad_model::definition::{
     AliasSettings, AuthoritySettings, BridgeSettings, BrokerAliasSettings, LinkSettings, Noun, Plain,
     PolicySettings, RemoteSettings, SubscriptionSettings, TemplateSettings, TopicSettings, UserSettings,
 };
-use postroad_model::fields::Settings;
+use postroad_model::fields::{Settings, show};
 use postroad_model::inherit::Inherits;
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::settings::QueueSettings;
 use postroad_record::MadeBy;
+use serde_json::Value;
 
 /// Settings that can't change, besides those that count only at creation.
 const FIXED: [(Noun, &str); 5] = [
@@ -57,18 +61,18 @@ impl Comparer<'_> {
             Noun::Queue => {
                 let store = state.queues.get(name).and_then(|key| state.stores.peek(*key));
                 let running = store.as_ref().and_then(|store| store.queue()).map(|queue| &queue.settings);
-                self.inheriting(store.as_ref().and_then(|store| state.heir(store)), running)
+                self.store(store.as_deref(), running)
             }
             Noun::Channel => {
                 let store = state.channels.get(name).and_then(|key| state.stores.peek(*key));
                 let running =
                     store.as_ref().and_then(|store| store.channel()).map(|channel| &channel.settings);
-                self.inheriting(store.as_ref().and_then(|store| state.heir(store)), running)
+                self.store(store.as_deref(), running)
             }
             Noun::NamedObject => {
                 let object = configure::native_object(state, name);
                 let heir = object.and_then(|it| state.object_heir(it.store, &it.owner, &it.settings));
-                self.inheriting(heir, object.map(|object| &*object.settings))
+                self.inheriting(heir, heir, object.map(|object| &*object.settings))
             }
             Noun::Join => {
                 let running = configure::join_named(state, name).map(|join| &join.settings);
@@ -129,16 +133,39 @@ impl Comparer<'_> {
         })
     }
 
-    /// Both sides inherit by the rules in force, so a changed policy is one difference and not one for each queue.
-    fn inheriting<S: Inherits>(&mut self, heir: Option<Heir<'_>>, stored: Option<&S>) -> Result<(), Refusal> {
+    fn store<S: Inherits>(&mut self, store: Option<&Store>, stored: Option<&S>) -> Result<(), Refusal> {
+        let state = self.state;
+        self.inheriting(
+            store.and_then(|it| state.heir(it)),
+            store.and_then(|it| state.declared_heir(it)),
+            stored,
+        )
+    }
+
+    /// Both sides inherit by the rules in force, so a changed policy is one difference and not one for each queue. `declared` is
+    /// the destination as a new broker would have it.
+    fn inheriting<S: Inherits>(
+        &mut self,
+        heir: Option<Heir<'_>>,
+        declared: Option<Heir<'_>>,
+        stored: Option<&S>,
+    ) -> Result<(), Refusal> {
         let (state, name) = (self.state, &self.written.name);
-        self.with(stored, |words, running| {
+        let settle = |words: &Words, running: Option<&S>| {
             let wanted = words.settle_own(state, name, heir.zip(running))?;
-            Ok(heir.map_or_else(
-                || wanted.clone(),
-                |heir| state.resolver().effective(heir, stored, wanted.clone()),
-            ))
-        })
+            Ok(match if running.is_some() { heir } else { declared } {
+                Some(heir) => state.resolver().effective(heir, stored, wanted),
+                None => wanted,
+            })
+        };
+        self.with(stored, settle)?;
+        if let Some(stored) = stored.filter(|_| !state.policy_index().is_empty()) {
+            let file = settle(&Words::first(self.written), None)?;
+            let sources =
+                [(declared, &file), (heir, stored)].map(|(heir, it)| state.resolver().explain(heir, it).1);
+            self.note(self.written.noun, other_sources(&file, stored, &sources));
+        }
+        Ok(())
     }
 
     /// `settle` gives the settings that the file's words lead to, for a thing that runs with some or for a new one.
@@ -224,6 +251,22 @@ impl Comparer<'_> {
         }
         Ok(())
     }
+}
+
+/// The settings that have the same value on both sides, but from a policy on one side only: its next change would reach only that
+/// side. That side has `null`.
+fn other_sources<S: Settings>(file: &S, running: &S, [of_file, of_running]: &[Sources; 2]) -> Vec<Change> {
+    let (file, running) = (show(file), show(running));
+    let differing = of_file.iter().filter_map(|(setting, source)| {
+        let value = file.get(setting).filter(|value| running.get(setting) == Some(value))?.clone();
+        let (from, to) = match (source.as_str(), of_running.get(setting)?.as_str()) {
+            ("own", other) if other.starts_with("policy ") => (value, Value::Null),
+            (other, "own") if other.starts_with("policy ") => (Value::Null, value),
+            _ => return None,
+        };
+        Some(Change { setting: setting.clone(), from, to })
+    });
+    differing.collect()
 }
 
 /// A blank topic string means the object's name, so the two spellings are no difference.

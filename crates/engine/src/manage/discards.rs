@@ -64,15 +64,19 @@ fn of_store(proposed: Resolver<'_>, file: Option<&Declared>, store: &Store) -> O
     let words = written.and_then(|written| Words::if_new(state, written));
     // A definition that is refused changes nothing.
     let wanted = words.and_then(|words| configure::wanted_store(state, store, &words).ok());
-    let count = |resolver: Resolver<'_>| {
-        let new = match &wanted {
+    let wanted = wanted.filter(|wanted| stores::check_definition(state, store, wanted).is_ok());
+    let count = |resolver: Resolver<'_>, wanted: Option<&StoreDefinition>| {
+        let new = match wanted {
             Some(wanted) => resolver.altered_store(store, wanted.clone()),
             None => resolver.refreshed_store(store)?,
         };
         discarded(state, store, &new)
     };
-    let found = count(proposed)?;
-    let is_inherited = count(state.resolver()).map_or(0, |own| own.messages) < found.messages;
+    let messages = |resolver, wanted| count(resolver, wanted).map_or(0, |it| it.messages);
+    let found = count(proposed, wanted.as_ref())?;
+    // A definition that waits for a confirmation leaves the store to the new policies.
+    let is_inherited = messages(state.resolver(), wanted.as_ref()) < found.messages
+        || (found.needs_confirmation && messages(state.resolver(), None) < messages(proposed, None));
     // Releases before 0.4 gave new defaults to the stores of the file without asking.
     let target = if store.is_queue() { PolicyTarget::Queue } else { PolicyTarget::Channel };
     let has_policy = [proposed.rules.policies, state.policy_index()]

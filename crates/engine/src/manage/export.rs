@@ -104,9 +104,10 @@ fn objects_of(state: &State, store: &Store) -> Vec<(String, Members)> {
 }
 
 fn of_store(state: &State, store: &Store) -> Members {
+    let heir = state.declared_heir(store);
     match &store.kind {
-        Kind::Queue(queue) => own(state, state.heir(store), &queue.settings),
-        Kind::Channel(channel) => own(state, state.heir(store), &channel.settings),
+        Kind::Queue(queue) => own(state, heir, &queue.settings),
+        Kind::Channel(channel) => own(state, heir, &channel.settings),
     }
 }
 

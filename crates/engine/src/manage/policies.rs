@@ -35,9 +35,7 @@ pub(super) fn answer(broker: &mut Broker, request: PolicyRequest) -> Result<Resp
         PolicyRequest::Inherited { noun, name } => Ok(Response::Inherited(inherited(state, noun, &name))),
         PolicyRequest::Discards { proposal, from } => discards::count(state, &proposal, from),
         PolicyRequest::Configure(file) => configure_all(broker, &file).map(Response::PoliciesConfigured),
-        PolicyRequest::IsPending => Ok(Response::Pending(
-            state.inheritance.is_pending() && !state.is_half_applied && !state.disk_full,
-        )),
+        PolicyRequest::Advance => Ok(Response::Pending(!state.disk_full && apply_some(broker))),
     }
 }
 
@@ -196,6 +194,7 @@ pub(super) fn refresh_store(broker: &mut Broker, key: StoreKey) -> u64 {
         .peek(key)
         .and_then(|store| Some((state.resolver().refreshed_store(&store)?, store.made_by)));
     let Some((definition, made_by)) = fresh else { return 0 };
+    broker.storage.protect_outlets(key);
     broker.storage.record(Record::StoreAltered { store: key, definition, made_by }, true);
     stores::reconsider(broker, key);
     broker.storage.state.stores[key].log.len()

@@ -32,12 +32,7 @@ pub(super) fn put_channel(
     made_by: MadeBy,
 ) -> Result<Response, Refusal> {
     let name = normalise_channel_name(name);
-    check_channel_name(&name)?;
-    settings.check(&name)?;
-    check_dead_event_store(&name, settings.dead_event_store.as_deref())?;
-    if settings.max_bytes > 0 {
-        policies::check_level(&broker.storage.state, &name, "the setting 'max_bytes'")?;
-    }
+    check_channel(&broker.storage.state, &name, &settings)?;
     let key = broker.storage.state.channels.get(name.as_str()).copied();
     let was_topic = abroad::is_network_topic(&broker.storage.state, &name);
     let mut response = put_store(broker, key, &name, StoreDefinition::Channel(settings), made_by)?;
@@ -48,6 +43,16 @@ pub(super) fn put_channel(
         view.warnings.push(abroad::closed_warning(&name));
     }
     Ok(response)
+}
+
+fn check_channel(state: &State, name: &str, settings: &ChannelSettings) -> Result<(), Refusal> {
+    check_channel_name(name)?;
+    settings.check(name)?;
+    check_dead_event_store(name, settings.dead_event_store.as_deref())?;
+    if settings.max_bytes > 0 {
+        policies::check_level(state, name, "the setting 'max_bytes'")?;
+    }
+    Ok(())
 }
 
 /// An operator's queue. With `force` also beside a channel of that name, whose clients then reach the queue.
@@ -69,26 +74,56 @@ pub(super) fn put_queue(
     settings: QueueSettings,
     made_by: MadeBy,
 ) -> Result<Response, Refusal> {
-    check_queue_name(name)?;
-    settings.check(name)?;
-    check_dead_event_store(name, settings.dead_event_store.as_deref())?;
-    if settings.paused && broker.storage.state.level < PAUSE_LEVEL {
-        let text = "an older member of this cluster would go on delivering: upgrade all members before you pause a queue";
-        return Err(Refusal::new(Code::NotSupported, name, text));
-    }
-    if settings.advertise && broker.storage.state.level < PAUSE_LEVEL {
-        let text =
-            "a member of this cluster does not know the setting 'advertise': upgrade all members first";
-        return Err(Refusal::new(Code::NotSupported, name, text));
-    }
-    if settings.max_bytes > 0 || settings.block_when_full {
-        policies::check_level(&broker.storage.state, name, "the settings 'max_bytes' and 'block_when_full'")?;
-    }
+    check_queue(&broker.storage.state, name, &settings)?;
     let key = broker.storage.state.queues.get(name).copied();
     if key.is_none() {
         definitions::check_name_is_free(&broker.storage.state, name, None)?;
     }
     put_store(broker, key, name, StoreDefinition::Queue(settings), made_by)
+}
+
+fn check_queue(state: &State, name: &str, settings: &QueueSettings) -> Result<(), Refusal> {
+    check_queue_name(name)?;
+    settings.check(name)?;
+    check_dead_event_store(name, settings.dead_event_store.as_deref())?;
+    if settings.paused && state.level < PAUSE_LEVEL {
+        let text = "an older member of this cluster would go on delivering: upgrade all members before you pause a queue";
+        return Err(Refusal::new(Code::NotSupported, name, text));
+    }
+    if settings.advertise && state.level < PAUSE_LEVEL {
+        let text =
+            "a member of this cluster does not know the setting 'advertise': upgrade all members first";
+        return Err(Refusal::new(Code::NotSupported, name, text));
+    }
+    if settings.max_bytes > 0 || settings.block_when_full {
+        policies::check_level(state, name, "the settings 'max_bytes' and 'block_when_full'")?;
+    }
+    Ok(())
+}
+
+/// Refuses a definition that an existing store can't take.
+pub(super) fn check_definition(
+    state: &State,
+    store: &Store,
+    wanted: &StoreDefinition,
+) -> Result<(), Refusal> {
+    match wanted {
+        StoreDefinition::Channel(settings) => check_channel(state, &store.name, settings)?,
+        StoreDefinition::Queue(settings) | StoreDefinition::Backlog { settings, .. } => {
+            check_queue(state, &store.name, settings)?;
+        }
+    }
+    check_alteration(store, wanted)
+}
+
+fn check_alteration(store: &Store, wanted: &StoreDefinition) -> Result<(), Refusal> {
+    let (name, first) = (&*store.name, first_id(&store.definition()));
+    if first != first_id(wanted) && store.last_id() + 1 != first {
+        let text = format!("first_event_id of '{name}' can't change after its first event");
+        return Err(Refusal::new(Code::BadValue, name, text));
+    }
+    check_stays_transmission(store, wanted)?;
+    check_begin(store, first, first_id(wanted))
 }
 
 fn put_store(
@@ -106,12 +141,7 @@ fn put_store(
     let store = &broker.storage.state.stores[key];
     let (held, definition) =
         (store.definition(), broker.storage.state.resolver().altered_store(store, definition));
-    if first_id(&held) != first_id(&definition) && store.last_id() + 1 != first_id(&held) {
-        let text = format!("first_event_id of '{name}' can't change after its first event");
-        return Err(Refusal::new(Code::BadValue, name, text));
-    }
-    check_stays_transmission(store, &definition)?;
-    check_begin(store, first_id(&held), first_id(&definition))?;
+    check_alteration(store, &definition)?;
     // An operator who changes a setting does not take the thing away from the file.
     let stays = store.made_by == MadeBy::Configuration && made_by == MadeBy::Operator;
     let made_by = if stays { store.made_by } else { made_by };
@@ -119,6 +149,7 @@ fn put_store(
         configure::check_changeable(&broker.storage.state, noun_of(store), name)?;
     }
     if held != definition || store.made_by != made_by {
+        broker.storage.protect_outlets(key);
         broker.storage.record(Record::StoreAltered { store: key, definition, made_by }, true);
         reconsider(broker, key);
     }

@@ -164,6 +164,23 @@ impl State {
         })
     }
 
+    /// An existing store as a new broker would see its definition: without the protection that its messages give it.
+    pub(crate) fn declared_heir<'a>(&self, store: &'a Store) -> Option<Heir<'a>> {
+        self.heir(store).and(self.new_heir(&store.name, store.made_by, store.is_transmission()))
+    }
+
+    /// Whether a store would lose inherited settings if another store named it as an outlet.
+    pub(crate) fn protection_changes(&self, name: &str) -> bool {
+        let Some(store) = self.named_store(name).and_then(|key| self.stores.peek(key)) else { return false };
+        let Some(heir) = self.heir(&store) else { return false };
+        let [now, protected] = [heir, Heir { is_protected: true, ..heir }].map(|heir| {
+            without_inheritance(
+                self.resolver().refreshed_as(heir, &store).unwrap_or_else(|| store.definition()),
+            )
+        });
+        now != protected
+    }
+
     /// A named object or subscription on this channel; `None` for an MQTT session, which has no single topic.
     pub(crate) fn object_heir<'a>(
         &'a self,
@@ -276,8 +293,10 @@ impl<'a> Resolver<'a> {
     /// Stored settings after a change of the rules.
     pub(crate) fn refreshed<S: Inherits>(self, heir: Heir<'_>, stored: &S) -> S {
         let fresh = self.effective(heir, Some(stored), stored.clone());
-        // Settings without an inheritance need no record as long as their values stay.
-        let is_same = stored.inheritance().is_none() && fresh.clone().with_inheritance(None) == *stored;
+        // Settings without an inheritance need no record as long as their values stay, unless protection may be the reason for that.
+        let is_same = stored.inheritance().is_none()
+            && !(heir.is_protected && heir.base != Base::BuiltIn)
+            && fresh.clone().with_inheritance(None) == *stored;
         if is_same { stored.clone() } else { fresh }
     }
 
@@ -452,13 +471,33 @@ impl Storage {
 
     /// Drops the inherited settings that would discard the dead letter which a store is about to get (POL-6).
     pub(crate) fn protect_dead_letters(&mut self, key: StoreKey) {
-        let store = &self.state.stores[key];
-        if store.inheritance().is_none_or(|it| it.is_protected) {
+        if self.state.stores[key].inheritance().is_some_and(|it| !it.is_protected) {
+            self.protect(key);
+        }
+    }
+
+    /// Records the protection of a store's outlets before the store changes or is deleted. Otherwise a change of policies that is
+    /// under way could find them unprotected, and discard messages that it has not counted.
+    pub(crate) fn protect_outlets(&mut self, key: StoreKey) {
+        if self.state.inheritance.sweep.is_none() {
             return;
         }
-        let heir = self.state.heir(store).map(|heir| Heir { is_protected: true, ..heir });
-        if let Some(definition) = heir.and_then(|heir| self.state.resolver().refreshed_as(heir, store)) {
-            self.record(Record::StoreAltered { store: key, definition, made_by: store.made_by }, true);
+        for name in self.state.stores.peek(key).map(|store| store.outlets()).unwrap_or_default() {
+            if let Some(outlet) = self.state.named_store(&name).filter(|outlet| *outlet != key) {
+                self.protect(outlet);
+            }
+        }
+    }
+
+    fn protect(&mut self, key: StoreKey) {
+        let protected = self.state.stores.peek(key).and_then(|store| {
+            let heir = Heir { is_protected: true, ..self.state.heir(&store)? };
+            let is_recorded = store.inheritance().is_some_and(|it| it.is_protected);
+            let definition = self.state.resolver().refreshed_as(heir, &store).filter(|_| !is_recorded)?;
+            Some(Record::StoreAltered { store: key, definition, made_by: store.made_by })
+        });
+        if let Some(record) = protected {
+            self.record(record, true);
         }
     }
 

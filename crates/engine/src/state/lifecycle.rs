@@ -96,6 +96,7 @@ impl Broker {
 
     /// Ends everything that refers to a store.
     pub(crate) fn isolate_store(&mut self, key: StoreKey) {
+        self.storage.protect_outlets(key);
         let store = &self.storage.state.stores[key];
         let (name, is_queue) = (store.name.to_string(), store.is_queue());
         let joins: Vec<JoinKey> = store.joins_out.iter().chain(&store.archives_out).copied().collect();

@@ -239,6 +239,7 @@ impl<'p> Rules<'p> {
             );
             values.append(&mut peers);
         }
+        drop_contradiction(&mut values, &mut sources);
         values.remove(INHERITANCE);
         // Invariant: each value comes from settings of this type, or from a policy that was checked against it.
         let settings = serde_json::from_value(Value::Object(values))
@@ -280,6 +281,19 @@ pub fn adopted<S: Inherits>(settings: &S, defaults: &Defaults, mut role: Inherit
     role.own =
         differing(settings, &Rules { policies: &policies, defaults }.resolve("", settings, &role).settings);
     role
+}
+
+/// Drops an inherited limit of the expiry that contradicts the other one. The upper limit goes unless it is the queue's own.
+fn drop_contradiction(values: &mut Members, sources: &mut BTreeMap<&'static str, Source<'_>>) {
+    let limit = |setting| values.get(setting).and_then(Value::as_u64).unwrap_or(0);
+    if (1..limit("expiry_min")).contains(&limit("expiry_max")) {
+        let inherited =
+            ["expiry_max", "expiry_min"].into_iter().find(|it| sources.get(it) != Some(&Source::Own));
+        if let Some(setting) = inherited {
+            values.insert(setting.to_owned(), 0.into());
+            sources.remove(setting);
+        }
+    }
 }
 
 /// Whether a value can cost stored messages, or would send dead letters to a further queue of their own.

@@ -147,6 +147,11 @@ impl AdminHandle {
         }
     }
 
+    /// As [`AdminHandle::ask`], but a broker that does not answer soon is busy.
+    pub(crate) async fn ask_in_time<T>(&self, ask: Ask<T>) -> Result<T, AdminError> {
+        tokio::time::timeout(READ_WITHIN, self.ask(ask)).await.map_err(|_| AdminError::Busy)?
+    }
+
     /// As [`AdminHandle::ask`], with the untyped response.
     ///
     /// # Errors
@@ -207,15 +212,7 @@ impl Change<'_> {
     /// # Errors
     /// As [`AdminHandle::ask`], or that the answer takes too long.
     pub(crate) async fn read<T>(&self, ask: Ask<T>) -> Result<T, AdminError> {
-        self.in_time(self.handle.ask(ask)).await
-    }
-
-    /// The same for a reading that takes several requests.
-    pub(crate) async fn in_time<T>(
-        &self,
-        reading: impl Future<Output = Result<T, AdminError>>,
-    ) -> Result<T, AdminError> {
-        tokio::time::timeout(READ_WITHIN, reading).await.map_err(|_| AdminError::Busy)?
+        self.handle.ask_in_time(ask).await
     }
 
     /// Asks for the change, and waits for the answer. The engine takes requests in the order in which they were sent,

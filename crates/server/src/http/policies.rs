@@ -70,8 +70,7 @@ async fn change(
     policy: Option<PolicySettings>,
     ChangeParams { dry_run, discard }: ChangeParams,
 ) -> ApiResult<HttpResponse> {
-    let found =
-        turn.in_time(drift::discards(&app.admin, Proposal::Policy(name.clone(), policy.clone()))).await?;
+    let found = drift::discards(&app.admin, Proposal::Policy(name.clone(), policy.clone())).await?;
     if dry_run {
         return Ok(Json(json!({ "name": name, "discards": visible(app, found) })).into_response());
     }

@@ -104,7 +104,7 @@ async fn define(
     PutParams { force, discard }: PutParams,
 ) -> ApiResult<HttpResponse> {
     let proposal = Proposal::Store(name.clone(), Box::new(settings.clone()));
-    check_discards(app, &name, change.in_time(drift::discards(&app.admin, proposal)).await?, discard)?;
+    check_discards(app, &name, drift::discards(&app.admin, proposal).await?, discard)?;
     let request = match settings {
         SettingsView::Channel(settings) => ask::put_channel(name, settings),
         SettingsView::Queue(settings) => ask::put_queue(name, settings, force),

@@ -23,7 +23,6 @@ use postroad_model::settings::BrokerSettings;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
 
 /// Users that the engine lists at a time.
 pub(crate) const USERS: usize = 500;
@@ -96,21 +95,21 @@ impl<E, F: AsyncFnMut(Request) -> Result<Reply, E>> Application<'_, F> {
             self.unconfigure(Thing { noun, name }).await?;
         }
         self.ask(ask::applying(false), None).await?;
+        // At a start, no message may expire or be evicted by the former settings.
+        while self.ask(ask::advance_policies(), None).await? == Some(true) {}
         self.compare(&file).await
     }
 
     /// Applies the policies and defaults, all or none; whether they are in force. Notes what the rest of the file will discard.
     async fn configure_policies(&mut self, file: &Arc<Declared>) -> Result<bool, E> {
         let applied = match self.discards(Proposal::File(Arc::clone(file))).await? {
-            Ok(found)
-                if !self.may_discard && found.iter().any(|it| it.is_inherited && it.needs_confirmation) =>
-            {
-                Err(refusal_of_discards("or [defaults]", &found))
-            }
-            Ok(found) => {
-                self.outcome.discards = found;
-                self.try_ask(ask::configure_policies(Arc::clone(file))).await?
-            }
+            Ok(found) => match refusal_of_policies(&found).filter(|_| !self.may_discard) {
+                Some(refusal) => Err(refusal),
+                None => {
+                    self.outcome.discards = found;
+                    self.try_ask(ask::configure_policies(Arc::clone(file))).await?
+                }
+            },
             Err(refusal) => Err(refusal),
         };
         match applied {
@@ -265,11 +264,15 @@ pub(crate) fn refusal_of_discards(name: &str, found: &[Discard]) -> Refusal {
     )
 }
 
+/// The refusal of a file's policies and defaults, if they discard stored messages and so need a confirmation.
+pub(crate) fn refusal_of_policies(found: &[Discard]) -> Option<Refusal> {
+    let needs_confirmation = found.iter().any(|it| it.is_inherited && it.needs_confirmation);
+    needs_confirmation.then(|| refusal_of_discards("or [defaults]", found))
+}
+
 /// Waits until the latest change of policies or defaults has reached every destination.
 pub(crate) async fn until_policies_applied(handle: &AdminHandle) -> Result<(), AdminError> {
-    while handle.ask(ask::policies_pending()).await? {
-        tokio::time::sleep(Duration::from_millis(10)).await;
-    }
+    while handle.ask(ask::advance_policies()).await? {}
     Ok(())
 }
 
@@ -405,7 +408,6 @@ pub(crate) async fn redefine(handle: &AdminHandle, config: &Config) -> Result<Re
     };
     let earlier = defaults().await?;
     let mut outcome = apply(&running, handle.may_discard(), engine).await?;
-    until_policies_applied(handle).await?;
     outcome.settings = drift::changed_defaults(&earlier, &defaults().await?);
     outcome
         .settings

@@ -5,10 +5,12 @@ use crate::auth::login::Users;
 use crate::auth::passwords::Code as PasswordCode;
 use crate::cluster::MemberGate;
 use crate::handoff::admin::{AdminError, AdminHandle};
-use crate::startup::define::{COMPARED, ReadFile, declared, is_of_stream, refusal_of_discards};
+use crate::startup::define::{
+    COMPARED, ReadFile, declared, is_of_stream, refusal_of_discards, refusal_of_policies,
+};
 use postroad_api::{
-    Change, Comparison, ConfigDiff, Difference, Discard, Exported, Proposal, Refused, Reload, Thing, ask,
-    changed,
+    Change, Comparison, ConfigDiff, Declared, Difference, Discard, Exported, Proposal, Refused, Reload,
+    Thing, ask, changed,
 };
 use postroad_config::{Config, Password, SECRET_PREFIX, User, is_same_apart_from_paths};
 use postroad_model::definition::Noun;
@@ -32,7 +34,7 @@ pub(crate) struct Drift {
 pub(crate) async fn discards(handle: &AdminHandle, proposal: Proposal) -> Result<Vec<Discard>, AdminError> {
     let (proposal, mut found, mut from) = (Arc::new(proposal), Vec::new(), Some(StoreKey(0)));
     while let Some(first) = from {
-        let (mut items, next) = handle.ask(ask::discards(Arc::clone(&proposal), first)).await?;
+        let (mut items, next) = handle.ask_in_time(ask::discards(Arc::clone(&proposal), first)).await?;
         found.append(&mut items);
         from = next;
     }
@@ -132,19 +134,14 @@ pub(crate) async fn compare(
             list.push(Thing { noun, name });
         }
     }
+    let mut settings = Vec::new();
     if !config.development {
-        match discards(handle, Proposal::File(declared)).await {
-            Ok(found) => plan.discards = found,
-            Err(AdminError::Refused(refusal)) => plan.refused.push(refused(Noun::Policy, refusal)),
-            Err(other) => return Err(other),
+        settings = changed_defaults(&defaults, &config.broker.defaults);
+        if plan_discards(handle, declared, discard, &mut plan).await? {
+            plan.settings.clone_from(&settings);
         }
-        plan.settings = changed_defaults(&defaults, &config.broker.defaults);
     }
-    let unconfirmed = plan.discards.iter().filter(|it| it.needs_confirmation && !discard);
-    plan.refused.extend(
-        unconfirmed
-            .map(|it| refused(it.kind.noun(), refusal_of_discards(&it.name, std::slice::from_ref(it)))),
-    );
+    let of_defaults = plan.settings.len();
     plan.settings.extend(file.applied().iter().flat_map(|applied| changed_settings(applied, config)));
     plan.settings.extend(changed_users(&file, config, &made_users, gate).await?);
     plan.needs_restart = file.needs_restart(config);
@@ -160,11 +157,47 @@ pub(crate) async fn compare(
             && !plan.refused.iter().any(|other| other.thing == it.thing)
     };
     all_refused.extend(file.refused.iter().filter(is_open).cloned());
-    let (settings, needs_restart, discards) =
-        (plan.settings.clone(), plan.needs_restart.clone(), plan.discards.clone());
+    settings.extend_from_slice(&plan.settings[of_defaults..]);
+    let (needs_restart, discards) = (plan.needs_restart.clone(), plan.discards.clone());
     let diff =
         ConfigDiff { file: file.path(), items, refused: all_refused, settings, needs_restart, discards };
     Ok(Drift { diff, plan })
+}
+
+/// Adds the discarded messages to a plan, and removes what a reload would hold back. Returns whether it would apply the policies
+/// and defaults.
+async fn plan_discards(
+    handle: &AdminHandle,
+    file: Arc<Declared>,
+    is_confirmed: bool,
+    plan: &mut Reload,
+) -> Result<bool, AdminError> {
+    let refusal = match discards(handle, Proposal::File(Arc::clone(&file))).await {
+        Ok(found) => {
+            plan.discards = found;
+            refusal_of_policies(&plan.discards).filter(|_| !is_confirmed)
+        }
+        Err(AdminError::Refused(refusal)) => Some(refusal),
+        Err(other) => return Err(other),
+    };
+    let has_policies = refusal.is_none();
+    let found = if has_policies {
+        plan.discards.clone()
+    } else {
+        discards(handle, Proposal::Definitions(file)).await?
+    };
+    plan.refused.extend(refusal.map(|refusal| refused(Noun::Policy, refusal)));
+    let held_back = found.iter().filter(|it| it.needs_confirmation && !is_confirmed);
+    plan.refused.extend(
+        held_back.map(|it| refused(it.kind.noun(), refusal_of_discards(&it.name, std::slice::from_ref(it)))),
+    );
+    let is_applied = |thing: &Thing| {
+        (has_policies || thing.noun != Noun::Policy) && !plan.refused.iter().any(|it| it.thing == *thing)
+    };
+    plan.created.retain(is_applied);
+    plan.deleted.retain(is_applied);
+    plan.changed.retain(|it| is_applied(&it.thing));
+    Ok(has_policies)
 }
 
 fn refused(noun: Noun, refusal: Refusal) -> Refused {
@@ -203,6 +236,7 @@ pub(crate) fn changed_defaults(from: &Defaults, to: &Defaults) -> Vec<Change> {
 /// The changes of the other settings that a reload applies, apart from users.
 pub(crate) fn changed_settings(from: &Config, to: &Config) -> Vec<Change> {
     type Read = fn(&Config) -> Value;
+    type ReadSecret = fn(&Config) -> Option<&Password>;
     fn table(config: &Config, title: &str) -> Value {
         config.tables.get(title).cloned().unwrap_or_default()
     }
@@ -233,12 +267,25 @@ pub(crate) fn changed_settings(from: &Config, to: &Config) -> Vec<Change> {
         from: read(from),
         to: read(to),
     };
-    settings.into_iter().map(change).filter(|it| it.from != it.to).collect()
+    // The tables have no secrets.
+    let secrets: [(&str, ReadSecret); 2] = [
+        ("ldap.bind_password", |it| it.ldap.as_ref()?.secret.as_ref()),
+        ("oauth.client_secret", |it| it.oauth.as_ref()?.secret.as_ref()),
+    ];
+    let new_secrets = secrets.into_iter().filter_map(|(setting, read)| {
+        let (old, new) = (read(from)?, read(to).filter(|it| !is_placeholder(it))?);
+        (old != new && old.read().ok() != new.read().ok()).then(|| new_secret(setting.to_owned()))
+    });
+    settings.into_iter().map(change).filter(|it| it.from != it.to).chain(new_secrets).collect()
 }
 
-/// Whether a user's password is a placeholder of an export whose variable is not set.
-fn is_placeholder(user: &User) -> bool {
-    matches!(&user.password, Some(Password::Environment(name)) if name.starts_with(SECRET_PREFIX) && std::env::var_os(name).is_none())
+fn new_secret(setting: String) -> Change {
+    Change { setting, from: "(old)".into(), to: "(new)".into() }
+}
+
+/// Whether a secret is a placeholder of an export whose variable is not set.
+fn is_placeholder(secret: &Password) -> bool {
+    matches!(secret, Password::Environment(name) if name.starts_with(SECRET_PREFIX) && std::env::var_os(name).is_none())
 }
 
 /// A user without the password.
@@ -269,14 +316,10 @@ pub(crate) async fn changed_users(
         let (from, to) = (from.unwrap_or_default(), new.map(described).unwrap_or_default());
         if from != to {
             changes.push(Change { setting: format!("user.{name}"), from, to });
-        } else if let Some(user) = new.filter(|user| !is_placeholder(user))
+        } else if let Some(user) = new.filter(|user| !user.password.as_ref().is_some_and(is_placeholder))
             && !has_password_in_force(file, user, gate).await?
         {
-            changes.push(Change {
-                setting: format!("user.{name}.password"),
-                from: "(old)".into(),
-                to: "(new)".into(),
-            });
+            changes.push(new_secret(format!("user.{name}.password")));
         }
     }
     Ok(changes)

@@ -166,7 +166,7 @@ impl Asker {
         self.ask(ask::inherited(Noun::Queue, "q".into()));
         self.ask(ask::discards(postroad_api::Proposal::File(file()).into(), postroad_model::id::StoreKey(0)));
         self.ask(ask::configure_policies(file()));
-        self.ask(ask::policies_pending());
+        self.ask(ask::advance_policies());
         self.ask(ask::compare(Vec::new()));
         self.ask(ask::export(None));
         self.ask(ask::unconfigure(Noun::Queue, "f".into()));
