@@ -1,5 +1,5 @@
 //! An index of the direct calls from the message path (`message`, `store`, `queue`, `channel`, `ingest`, `scheduler`) into the
-//! features (`link`, `topic`, `session`, `manage`, `report`), grouped by their cause. `cargo xtask tidy` keeps it complete.
+//! features (`link`, `topic`, `session`, `manage`, `report`, `trigger`), grouped by their cause. `cargo xtask tidy` keeps it complete.
 //!
 //! It only re-exports, and is no boundary: features are also reached indirectly, through `state`, `client` and `access`.
 //! The calls are synchronous, because the records of a feature must be in the same step as their cause.
@@ -68,3 +68,7 @@ pub(crate) use crate::manage::object_pages::ObjectOrder;
 
 // A temporary destination is made: programs at ActiveMQ brokers may answer to it.
 pub(crate) use crate::link::foreign::note_temporary;
+
+// A message arrives in a queue or returns to it: the queue may have a trigger.
+pub(crate) use crate::trigger::message_returned as trigger_on_return;
+pub(crate) use crate::trigger::message_stored as trigger_on_arrival;

@@ -38,6 +38,7 @@ mod store;
 mod tests;
 mod topic;
 mod transaction;
+mod trigger;
 mod view;
 
 pub use postroad_api as admin;

@@ -26,4 +26,5 @@ pub mod settings;
 pub mod small;
 pub mod suggest;
 pub mod transit;
+pub mod trigger;
 pub mod url;

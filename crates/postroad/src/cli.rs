@@ -171,7 +171,7 @@ fn engine_thread(text: &str) -> Result<EngineThread, String> {
 /// The commands of `--help` by their purpose. Those that are missing here stand last.
 const GROUPS: [(&str, &str); 7] = [
     ("Run a broker", "serve init check status config member demo"),
-    ("Send and receive", "send receive request browse publish subscribe bench"),
+    ("Send and receive", "send receive request browse publish subscribe trigger-monitor bench"),
     (
         "Queues, channels and topics",
         "queue channel topic policy join named-object subscription stream template dlq undelete",
@@ -194,7 +194,7 @@ fn program() -> clap::Command {
             .filter(|command| at + 1 == GROUPS.len() && group_of(command.get_name()).is_none());
         for command in names.split(' ').filter_map(|name| program.find_subcommand(name)).chain(others) {
             let about = command.get_about().map(ToString::to_string).unwrap_or_default();
-            listed.push_str(&format!("  {:<14}{about}\n", command.get_name()));
+            listed.push_str(&format!("  {:<17}{about}\n", command.get_name()));
         }
         listed.push('\n');
     }

@@ -7,7 +7,7 @@ use crate::workspace::Workspace;
 
 const ENGINE: &str = "crates/engine/src";
 const MESSAGE_PATH: [&str; 6] = ["message", "store", "queue", "channel", "ingest", "scheduler"];
-const FEATURES: [&str; 5] = ["link", "topic", "session", "manage", "report"];
+const FEATURES: [&str; 6] = ["link", "topic", "session", "manage", "report", "trigger"];
 /// The fields of `State` that features own.
 const FEATURE_STATE: [&str; 3] = ["links", "topics", "sessions"];
 const SHARED_TYPES: [&str; 7] = ["State", "Storage", "Broker", "Work", "Store", "Queue", "Channel"];

@@ -356,6 +356,11 @@ impl Operator<'_> {
         if (new.transmission && !old.transmission) || (new.stream && !old.stream) {
             self.need(Manage, &Subject::Broker)?;
         }
+        // Each setting of a trigger decides what is written to the initiation queue, or how often.
+        let trigger = new.active_trigger().filter(|new| Some(*new) != old.active_trigger());
+        if let Some(queue) = trigger.and_then(|trigger| trigger.initiation_queue.clone()) {
+            self.need(Send, &Subject::Queue(queue))?;
+        }
         self.outlet(&source, [new, old, default], None, |it| it.dead_event_store.as_deref())?;
         self.outlet(&source, [new, old, default], Some(Kind::Queue), |it| it.expiry_queue.as_deref())?;
         self.outlet(&source, [new, old, default], Some(Kind::Queue), |it| {

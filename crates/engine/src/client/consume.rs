@@ -19,6 +19,7 @@ use crate::store::temporary::Maker;
 use crate::topic;
 use crate::topic::subscribe::reader_of;
 use crate::topic::{abroad, settings};
+use crate::trigger;
 use postroad_model::address::{Address, Kind};
 use postroad_model::definition::Right;
 use postroad_model::id::{ObjectKey, StoreKey};
@@ -560,6 +561,7 @@ impl Broker {
             state.unwanted = 0;
             if let Some(to) = to {
                 state.routes.attach(&to, key);
+                trigger::consumer_attached(&mut self.storage, queue);
                 return key;
             }
             let turn = state.rings.attach(key, priority);
@@ -569,6 +571,7 @@ impl Broker {
                 consumer.since = state.links.agreements.time_of_attach(&state.stores[queue].name, now);
             }
             demand::note_demand(&mut self.storage, queue);
+            trigger::consumer_attached(&mut self.storage, queue);
         }
         key
     }

@@ -237,6 +237,9 @@ impl Broker {
                 }
                 demand::note_demand(&mut self.storage, consumer.store);
                 self.storage.left_backlog(consumer.store);
+                if consumer.turn.is_some() {
+                    crate::trigger::consumer_left(&mut self.storage, consumer.store);
+                }
                 self.storage.work.schedule(Task::Dispatch(consumer.store));
             }
             Source::Reader(reader) => self.storage.leave_reader(reader, key),

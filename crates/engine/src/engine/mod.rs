@@ -388,6 +388,7 @@ impl Engine {
             Task::Talk => gossip::talk(self),
             Task::ApplyRules => rules::apply_rules(self),
             Task::Report => Reporter::new(&mut self.broker).run(),
+            Task::Trigger(queue) => crate::trigger::run(&mut self.broker, queue),
             Task::Sessions => SessionManager::new(&mut self.broker).run(),
             Task::Retire => retire::go_on_retiring(self),
             Task::ApplyPolicies => crate::manage::policies::apply_some(&mut self.broker),

@@ -79,6 +79,9 @@ impl Broker {
             self.storage.watch_expiry(key, leaves);
         }
         self.storage.work.schedule(if is_queue { Task::Dispatch(key) } else { Task::FanOut(key) });
+        if !self.storage.state.triggers.is_empty() {
+            hooks::trigger_on_arrival(self, key, facts.priority, durable);
+        }
         if let Some(asked) = reported {
             hooks::Reporter::new(self).arrived(key, id, asked);
         }
@@ -100,7 +103,9 @@ impl Storage {
         if durable {
             self.write_body(event.body, store.is_queue());
         }
+        let priority = event.priority;
         self.record(Record::Stored { store: key, event }, durable);
+        hooks::trigger_on_return(self, key, priority);
         if leaves != 0 {
             self.watch_expiry(key, leaves);
         }

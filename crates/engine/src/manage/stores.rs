@@ -98,6 +98,13 @@ fn check_queue(state: &State, name: &str, settings: &QueueSettings) -> Result<()
     if settings.max_bytes > 0 || settings.block_when_full {
         policies::check_level(state, name, "the settings 'max_bytes' and 'block_when_full'")?;
     }
+    if let Some(trigger) = &settings.trigger {
+        policies::check_level(state, name, "the setting 'trigger'")?;
+        if trigger.initiation_queue.as_deref() == Some(name) {
+            let text = format!("'{name}' can't be its own initiation queue: name another queue");
+            return Err(Refusal::new(Code::BadValue, name, text));
+        }
+    }
     Ok(())
 }
 
@@ -167,6 +174,7 @@ pub(super) fn reconsider(broker: &mut Broker, key: StoreKey) {
     if is_queue {
         demand::note_demand(&mut broker.storage, key);
         broker.look_again_everywhere(key);
+        crate::trigger::settings_changed(&mut broker.storage, key);
     }
     broker.storage.work.schedule(if is_queue { Task::Dispatch(key) } else { Task::Trim(key) });
     broker.storage.work.schedule(Task::Expire(key));

@@ -329,6 +329,9 @@ impl Storage {
                 *lowest = id.min(*lowest);
             }
             self.work.schedule(Task::Dispatch(key));
+            if !self.state.triggers.is_empty() {
+                hooks::trigger_on_return(self, key, priority);
+            }
         }
         if leaves != 0 {
             self.watch_expiry(key, leaves);

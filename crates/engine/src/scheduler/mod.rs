@@ -97,6 +97,8 @@ pub(crate) enum Task {
     ApplyPolicies,
     /// Give credit to a producer that waited for a full queue.
     Replenish(ProducerKey),
+    /// Write the pending trigger messages of a queue.
+    Trigger(StoreKey),
 }
 
 impl Task {
@@ -113,6 +115,7 @@ impl Task {
             | Self::Due(store)
             | Self::Unblock(store)
             | Self::Release(store)
+            | Self::Trigger(store)
             | Self::PlanRoutes(store) => Some(store),
             Self::Feed(_)
             | Self::Join(_)

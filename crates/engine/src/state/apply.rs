@@ -601,6 +601,7 @@ impl State {
         // Publishers of a topic that had no channel now reach this one.
         self.definitions_changed += u64::from(!store.is_queue() && !store.in_memory);
         self.count_dead_event_store(store.dead_event_store(), true);
+        self.triggers.track(store.key, store.queue().map(|queue| &queue.settings));
         self.stores.insert(store);
     }
 
@@ -636,6 +637,8 @@ impl State {
             self.count_outlets(outlets, false);
         }
         self.count_dead_event_store(new.as_deref(), true);
+        let store = &self.stores[key];
+        self.triggers.track(key, store.queue().filter(|_| !store.deleted).map(|queue| &queue.settings));
         if rebuild {
             self.rebuild_indexes(key);
         }
@@ -647,6 +650,7 @@ impl State {
         store.deleted = true;
         let outlets = store.outlets();
         self.count_outlets(outlets, false);
+        self.triggers.track(key, None);
         let store = &self.stores[key];
         if let Some(object) = store.backlog_of {
             // Another object may have its number by now.

@@ -114,6 +114,8 @@ pub(crate) struct State {
     pub(crate) outcome_annotation_bytes: u64,
     /// How many stores name a dead event store, by its name.
     pub(crate) dead_event_stores: BTreeMap<String, u32>,
+    /// The queues that have a trigger.
+    pub(crate) triggers: crate::trigger::Triggers,
     pub(crate) readers: Slots<Reader>,
     /// Those of clients.
     pub(crate) selectors: Tally,
@@ -180,6 +182,7 @@ impl State {
             scheduled: 0,
             outcome_annotation_bytes: 0,
             dead_event_stores: BTreeMap::new(),
+            triggers: crate::trigger::Triggers::default(),
             selectors: Tally::default(),
             readers: Slots::default(),
             now: Now::default(),

@@ -71,7 +71,7 @@ pub(super) const QUEUE: &[Known] = &[
     ),
     (&["SHARE", "HARDENBO", "NOTRIGGER"], &[], Fate::Needless, ""),
     (&["NOHARDENBO"], &[], Fate::Needless, ""),
-    (&["TRIGGER"], &[], Fate::Missing, "the broker starts no programs: let the program wait for messages"),
+    (&["TRIGGER"], &[], Fate::Missing, "only a local queue can have a trigger"),
     (
         &["INITQ", "PROCESS", "TRIGDATA", "TRIGDPTH", "TRIGMPRI", "TRIGTYPE"],
         &[],

@@ -11,6 +11,7 @@ mod queues;
 mod rights;
 mod script;
 mod topics;
+mod triggers;
 
 use crate::account::{Accountant, Subject};
 use crate::document::{Document, Head};
@@ -141,6 +142,7 @@ struct Importer {
     /// The names of those channels.
     called: Vec<String>,
     rules: addresses::Rules,
+    triggers: triggers::Triggers,
     /// The channels and listeners that the script starts (true) or stops.
     started: BTreeMap<(&'static str, String), bool>,
     /// Messages come from other brokers.
@@ -151,6 +153,7 @@ struct Importer {
 
 impl Importer {
     fn objects(&mut self, objects: Vec<Object>, name: Option<&str>) {
+        let objects = self.prepare_triggers(objects);
         // IBM MQ makes its own objects in each queue manager.
         let (own, mut objects): (Vec<_>, Vec<_>) =
             objects.into_iter().partition(|object| self.is_unused(object));
@@ -201,7 +204,7 @@ impl Importer {
                 "TOPIC" if object.name == BASE_TOPIC => self.base_topic(object),
                 "TOPIC" => self.topic(object),
                 "SUB" => self.subscription(object),
-                "PROCESS" | "SERVICE" => self.whole(object, Fate::Missing, "the broker starts no programs"),
+                "SERVICE" => self.whole(object, Fate::Missing, "the broker starts no programs"),
                 "AUTHINFO" if self.directory.as_ref() == Some(&object.name) => self.directory(object),
                 "AUTHINFO" => self.whole(object, Fate::Missing, "users are defined as [[user]]"),
                 "NAMELIST" => self.whole(
@@ -236,6 +239,7 @@ impl Importer {
                 object.name == BASE_TOPIC && ["PUB", "SUB", "PUBSCOPE", "SUBSCOPE"].into_iter().any(restricts)
             }
             "AUTHINFO" => self.directory.as_ref() == Some(&object.name),
+            "QLOCAL" => self.triggers.writes_to(&object.name),
             _ => false,
         };
         !is_used

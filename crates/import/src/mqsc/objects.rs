@@ -95,6 +95,11 @@ impl Object {
         self.attributes.get(keyword).map_or("", Attribute::value)
     }
 
+    /// Whether it has an attribute, with or without a value.
+    pub(super) fn has(&self, keyword: &str) -> bool {
+        self.attributes.contains_key(keyword)
+    }
+
     /// Whether other objects get their defaults from it.
     pub(super) fn has_defaults(&self) -> bool {
         KINDS.iter().map(|kind| kind.2).chain(CHANNELS.map(|kind| kind.1)).any(|name| name == self.name)

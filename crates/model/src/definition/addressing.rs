@@ -130,7 +130,15 @@ impl Settings for TemplateSettings {
     const NOUN: Noun = Noun::Template;
 
     fn conflicts(&self) -> Vec<Fault> {
-        self.0.conflicts()
+        let mut faults = self.0.conflicts();
+        if self.0.trigger.is_some() {
+            faults.push(Fault::new(
+                "trigger",
+                "can't be set for temporary queues",
+                "set it on a defined queue",
+            ));
+        }
+        faults
     }
 }
 

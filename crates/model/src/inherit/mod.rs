@@ -47,7 +47,7 @@ const IN_TRANSIT: [&str; 8] = [
     "reroute_delay",
 ];
 /// Settings that say what a store is, so no policy gives them.
-const IDENTITY: [&str; 4] = ["first_event_id", "scope", "stream", "transmission"];
+const IDENTITY: [&str; 5] = ["first_event_id", "scope", "stream", "transmission", "trigger"];
 
 /// The values below all policies.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

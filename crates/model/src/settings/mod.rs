@@ -13,6 +13,7 @@ mod queue;
 mod redelivery;
 mod start;
 mod store;
+mod trigger;
 mod users;
 
 pub use broker::{
@@ -30,6 +31,7 @@ pub use queue::QueueSettings;
 pub use redelivery::RedeliverySettings;
 pub use start::Start;
 pub use store::{DedupeSettings, LateCopies, PublisherDedupe, Scope, StoreType};
+pub use trigger::{TriggerSettings, TriggerType};
 pub use users::{Limit, UserLimits};
 
 crate::described!(ChannelSettings, QueueSettings, NamedObjectSettings, JoinSettings);

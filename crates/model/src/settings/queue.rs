@@ -1,6 +1,9 @@
 //! Settings of a queue.
 
-use super::{DedupeSettings, ForwardingSettings, PublisherDedupe, RedeliverySettings, Scope, StoreType};
+use super::{
+    DedupeSettings, ForwardingSettings, PublisherDedupe, RedeliverySettings, Scope, StoreType,
+    TriggerSettings, TriggerType,
+};
 use crate::definition::Noun;
 use crate::fields::{Fault, Settings};
 use crate::id::WallMs;
@@ -90,6 +93,9 @@ pub struct QueueSettings {
     /// The largest message taken. 0: the broker's limit.
     #[schemars(range(max = 1_073_741_824), extend("x-unit" = "bytes"))]
     pub max_message_size: u64,
+    /// When the broker writes a trigger message, so that a trigger monitor starts a consumer. Not set: never.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub trigger: Option<Box<TriggerSettings>>,
     /// Redelivery and dead letters.
     #[serde(flatten)]
     pub redelivery: RedeliverySettings,
@@ -132,6 +138,7 @@ impl Default for QueueSettings {
             dedupe: DedupeSettings::default(),
             expose_origin: true,
             max_message_size: 0,
+            trigger: None,
             redelivery: RedeliverySettings::default(),
             forwarding: ForwardingSettings::default(),
             inheritance: None,
@@ -157,12 +164,21 @@ impl Settings for QueueSettings {
                 "make a queue of its own for the stream",
             )
         });
-        let faults = [transient, expiry, stream, self.redelivery.conflict(), self.scope.conflict()];
-        faults.into_iter().flatten().collect()
+        let trigger = (self.active_trigger().is_some() && (self.stream || self.transmission)).then(|| {
+            Fault::new("trigger", "can't be set on a queue that the broker itself consumes", "leave it out")
+        });
+        let faults = [transient, expiry, stream, trigger, self.redelivery.conflict(), self.scope.conflict()];
+        faults.into_iter().flatten().chain(self.trigger.iter().flat_map(|it| it.faults())).collect()
     }
 }
 
 impl QueueSettings {
+    /// Its trigger, unless that is off.
+    #[must_use]
+    pub fn active_trigger(&self) -> Option<&TriggerSettings> {
+        self.trigger.as_deref().filter(|trigger| trigger.trigger_type != TriggerType::Off)
+    }
+
     /// When a message that comes at `now` expires, if its sender wants it to at `asked`; 0 means never, for both (QU-6).
     /// `no_expiry` goes before `expiry_default`, that before `expiry_min` and `expiry_max`.
     #[must_use]

@@ -14,6 +14,8 @@ mod request;
 mod send;
 mod show;
 pub(crate) mod transfer;
+mod trigger_commands;
+mod trigger_monitor;
 
 pub(super) use connect::check_same_broker;
 pub(super) use import::ImportArgs;
@@ -71,6 +73,14 @@ pub(crate) enum ClientCommand {
     ///   postroad subscribe prices/eu --durable mine --client-id desk-7
     #[command(verbatim_doc_comment)]
     Subscribe(receive::ReceiveArgs),
+    /// Start a command for each trigger message on an initiation queue
+    ///
+    /// Only commands that the file lists are started, with the file's arguments and without a shell.
+    ///
+    /// Example:
+    ///   postroad trigger-monitor INIT --commands triggers.toml
+    #[command(verbatim_doc_comment)]
+    TriggerMonitor(trigger_monitor::TriggerMonitorArgs),
     /// Put a broker under load and measure throughput, latency and its CPU time
     ///
     /// With --rate every message has a time at which it is due, and latency counts from then, so a broker that stalls
@@ -93,6 +103,7 @@ impl ClientCommand {
             Self::Subscribe(args) => block_on(args.run(Some(NodeKind::Topic))),
             Self::Request(args) => block_on(args.run()),
             Self::Browse(args) => block_on(args.run()),
+            Self::TriggerMonitor(args) => block_on(args.run()),
             Self::Bench(args) => args.run(),
         };
         match result {
