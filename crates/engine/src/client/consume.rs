@@ -614,6 +614,7 @@ impl Broker {
         let Some(consumer) = self.clients.consumers.get_mut(key) else {
             return turns::credit(self, key, limit, drain);
         };
+        let decides_releases = !consumer.undecided_releases.is_empty() && limit > consumer.limit;
         consumer.limit = limit;
         consumer.drain = drain;
         let (store, source, window) = (consumer.store, consumer.source, consumer.window(max_window));
@@ -621,6 +622,9 @@ impl Broker {
             Source::Queue => {
                 if let Some(queue) = self.storage.state.store_mut(store).and_then(|s| s.queue_mut()) {
                     queue.note_credit(key, window, drain);
+                }
+                if decides_releases {
+                    super::released::decide(self, key);
                 }
                 self.note_window(key);
                 self.storage.work.schedule(Task::Dispatch(store));

@@ -89,6 +89,10 @@ pub(crate) struct Consumer {
     pub after: Step,
     /// Messages that it is not offered, though others are.
     pub withheld: Withheld,
+    /// Released messages that count as failed if it goes on consuming (`client::released`).
+    pub undecided_releases: Vec<EventId>,
+    /// Its messages get their event id as an application property (`client::start`).
+    pub shows_event_id: bool,
     /// Its client was reported for returning a message again and again.
     pub reported: bool,
     /// Its connection was lost, and its program was at work on this event of a transaction.
@@ -128,6 +132,8 @@ impl Consumer {
             open: Unsettled::default(),
             after: Step(0),
             withheld: Withheld::default(),
+            undecided_releases: Vec::new(),
+            shows_event_id: false,
             reported: false,
             lost_at: None,
             scanned: [0; PRIORITIES],

@@ -17,6 +17,7 @@ pub(crate) mod producer;
 pub(crate) mod publish;
 pub(crate) mod redelivery;
 pub(crate) mod relay;
+mod released;
 pub(crate) mod returns;
 pub(crate) mod run;
 pub(crate) mod send_numbers;

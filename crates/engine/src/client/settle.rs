@@ -34,7 +34,9 @@ impl Broker {
         let mut refused = None;
         if !closed.is_empty() {
             self.note_window(key);
-            refused = self.apply_outcome(key, &closed, &outcome).err();
+            let meant =
+                matches!(outcome, Settlement::Released).then(|| super::released::outcome(self, key, &closed));
+            refused = self.apply_outcome(key, &closed, meant.as_ref().unwrap_or(&outcome)).err();
         }
         if confirm {
             let after = self.storage.work.step_since(before);

@@ -105,6 +105,9 @@ fn check_queue(state: &State, name: &str, settings: &QueueSettings) -> Result<()
             return Err(Refusal::new(Code::BadValue, name, text));
         }
     }
+    if settings.count_released {
+        policies::check_level(state, name, "the setting 'count_released'")?;
+    }
     Ok(())
 }
 

@@ -140,6 +140,8 @@ impl Importer {
         // Zero, the default, means that messages are never set aside.
         let threshold = self.number(object, "BOTHRESH", 0..=999_999_999, attempts);
         queue.redelivery.max_delivery_attempts = threshold.filter(|threshold| *threshold > 0).unwrap_or(-1);
+        // IBM MQ also backs out a message whose listener throws.
+        queue.count_released = queue.redelivery.max_delivery_attempts > 0;
         let own = object.name.clone();
         if let Some(letters) = self.value(object, "BOQNAME", Fate::Taken, "dead_letter_queue") {
             queue.redelivery.dead_letter_queue = Some(letters).filter(|letters| *letters != own);

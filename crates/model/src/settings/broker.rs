@@ -68,7 +68,10 @@ impl Defaults {
     /// Whether they use a setting that cluster members below level 3 do not know.
     #[must_use]
     pub const fn need_level_3(&self) -> bool {
-        self.queue.max_bytes > 0 || self.queue.block_when_full || self.channel.max_bytes > 0
+        self.queue.max_bytes > 0
+            || self.queue.block_when_full
+            || self.queue.count_released
+            || self.channel.max_bytes > 0
     }
 }
 

@@ -93,6 +93,11 @@ pub struct QueueSettings {
     /// The largest message taken. 0: the broker's limit.
     #[schemars(range(max = 1_073_741_824), extend("x-unit" = "bytes"))]
     pub max_message_size: u64,
+    /// Whether a message that an AMQP consumer releases while it keeps consuming counts as a failed delivery. Qpid JMS does that when a
+    /// listener throws.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    #[schemars(extend("default" = false))]
+    pub count_released: bool,
     /// When the broker writes a trigger message, so that a trigger monitor starts a consumer. Not set: never.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub trigger: Option<Box<TriggerSettings>>,
@@ -138,6 +143,7 @@ impl Default for QueueSettings {
             dedupe: DedupeSettings::default(),
             expose_origin: true,
             max_message_size: 0,
+            count_released: false,
             trigger: None,
             redelivery: RedeliverySettings::default(),
             forwarding: ForwardingSettings::default(),

@@ -31,6 +31,8 @@ pub(super) fn store(view: &StoreView) -> Value {
         // The journal holds it only while it is true.
         settings.insert("paused".to_owned(), queue.paused.into());
         settings.insert("block_when_full".to_owned(), queue.block_when_full.into());
+        settings.insert("count_released".to_owned(), queue.count_released.into());
+        settings.entry("trigger").or_insert(Value::Null);
     }
     settings.entry("max_bytes").or_insert_with(|| postroad_model::fields::unit::show_size(0).into());
     members.append(&mut settings);
