@@ -178,6 +178,14 @@ behaviours! {
         before: "A durable subscriber with the name of a channel's named object gets a second, empty subscription. The log warns.",
         after: "A durable subscriber with the name of a channel's named object consumes that object, unless it has a subscription already.",
     }
+    LeadingSlash("leading-slash", V0_4, Scope::AllListeners) {
+        before: "The queue `/NAME` is not the queue `NAME`. Over REST, a message for the topic `/NAME` does not reach the channel `NAME`.",
+        after: "`/NAME` means the defined queue or channel `NAME`, as in Universal Messaging, unless something has the name with the slash.",
+    }
+    SerialRotates("serial-rotates", V0_4, Scope::AllListeners) {
+        before: "The first consumer of a `serial` named object gets all events, as with `priority`.",
+        after: "The consumers of a `serial` named object take turns, with one unacknowledged event among them.",
+    }
     ReloadNeedsRestart("reload-needs-restart", V0_4, Scope::CommandLine) {
         before: "`config reload` names the changes that need a restart, and exits with 0.",
         after: "`config reload` names the changes that need a restart, and exits with 1.",

@@ -101,6 +101,11 @@ pub trait Tables {
         None
     }
 
+    /// The name of the queue that is meant by a name with a leading `/`; else the name as written (ADR-20).
+    fn queue_meant<'n>(&self, written: &'n str) -> &'n str {
+        written
+    }
+
     /// The present name of a broker, if this is a former one.
     fn renamed(&self, _broker: &str) -> Option<&str> {
         None

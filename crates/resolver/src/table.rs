@@ -165,6 +165,12 @@ impl<T: Tables, L: Log> Resolver<'_, T, L> {
             self.decided(Row::L2, name);
             return Ok(Place::Channel(channel.into_owned()));
         }
+        // A link's filters and permissions have judged the name as it arrived.
+        let meant = self.tables.queue_meant(name);
+        if meant.len() < name.len() && self.ask.intent != Intent::Arrive {
+            self.decided(Row::L1, meant);
+            return Ok(Place::Queue(meant.to_owned()));
+        }
         let settings = self.tables.settings();
         if self.ask.kind.is_none() && settings.unknown_kind == UnknownKind::Topic {
             return self.channel(name);
@@ -434,6 +440,7 @@ impl<T: Tables, L: Log> Resolver<'_, T, L> {
         }
         let (queue, broker) = match self.tables.object(queue) {
             Some(Object::Remote(remote)) if is_here => (remote.queue.as_str(), remote.broker.as_str()),
+            None if is_here => (self.tables.queue_meant(queue), broker),
             _ => (queue, broker),
         };
         if broker.is_empty() || self.tables.is_own(broker) {

@@ -446,6 +446,7 @@ impl State {
                 Subject::Topic(topic)
             }
             Place::Topics(filter) => Subject::Topic(stem_of(&filter)),
+            Place::Queue(_) => Subject::Queue(self.queue_meant(&address.name).to_owned()),
             _ => Subject::Queue(address.name.clone()),
         })
     }
@@ -584,7 +585,9 @@ impl Broker {
             return Ok(None);
         }
         let intent = if right == Right::Send { Intent::Put } else { Intent::Get };
-        let Some(subject) = state.subject_of(address, intent) else { return Ok(None) };
+        let Some(subject) = state.subject_of(&self.address_meant(conn, address), intent) else {
+            return Ok(None);
+        };
         state.check_right(user, right, &subject)?;
         Ok(Some((right, subject)))
     }
@@ -599,6 +602,7 @@ impl Broker {
         address: &Address,
         intent: Intent,
     ) -> Result<Placed, Refusal> {
+        let address = &*self.address_meant(conn, address);
         self.storage.place(address, intent).map_err(|refusal| {
             let (state, user) = (&self.storage.state, self.user_of(conn));
             if state.person(user).is_none() {

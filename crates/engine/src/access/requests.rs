@@ -224,7 +224,7 @@ impl Operator<'_> {
                 if !self.verdict(Manage, &Subject::Any).allowed {
                     self.state.check_connect(self.principal)?;
                 }
-                self.send_to(&Address::parse(address, None)?)
+                self.send_to(&self.state.operators_address(Address::parse(address, None)?))
             }
             C::Custody { kind, name, .. } => self.inspect(&store(*kind, name)),
             C::Body { kind, name, .. } => self.need(Browse, &store(*kind, name)),
@@ -240,8 +240,24 @@ impl Operator<'_> {
         }
     }
 
-    /// A manager of the whole broker could grant itself anything, so only a `deny` stops it.
+    /// The verdict for the queue that a name means, or for any other subject.
     fn verdict(&self, right: Right, subject: &Subject) -> Verdict {
+        match subject {
+            Subject::Queue(name) if name.starts_with('/') => {
+                self.literal_verdict(right, &Subject::Queue(self.state.queue_meant(name).to_owned()))
+            }
+            _ => self.literal_verdict(right, subject),
+        }
+    }
+
+    /// For a name that the broker stores and later looks up as it is written.
+    fn need_literal(&self, right: Right, queue: &str) -> Checked {
+        let subject = Subject::Queue(queue.to_owned());
+        refuse_unless(self.literal_verdict(right, &subject), self.principal, right, &subject)
+    }
+
+    /// A manager of the whole broker could grant itself anything, so only a `deny` stops it.
+    fn literal_verdict(&self, right: Right, subject: &Subject) -> Verdict {
         match self.state.verdict(self.principal, right, subject) {
             Verdict { allowed: false, entry: None } => {
                 self.state.verdict(self.principal, Manage, &Subject::Broker)
@@ -311,6 +327,10 @@ impl Operator<'_> {
             return Ok(());
         };
         self.need_either(Receive, Browse, &subject)?;
+        if let Subject::Queue(name) = &renamed {
+            self.need_literal(Manage, name)?;
+            self.need_literal(Send, name)?;
+        }
         self.need(Manage, &renamed)?;
         self.need(Send, &renamed)
     }
@@ -325,6 +345,9 @@ impl Operator<'_> {
     ) -> Checked {
         let is_chosen = setting(new) != setting(old) && setting(new) != setting(default);
         let Some(name) = setting(new).filter(|name| is_chosen && !name.is_empty()) else { return Ok(()) };
+        if self.state.queue_meant(name) != name {
+            self.need_literal(Send, name)?;
+        }
         let is_channel =
             kind.is_none() && self.state.channels.contains_key(normalise_channel_name(name).as_str());
         for target in
@@ -347,6 +370,7 @@ impl Operator<'_> {
     }
 
     fn put_queue(&self, name: &str, new: &QueueSettings) -> Checked {
+        let name = self.state.queue_meant(name);
         let source = Subject::Queue(name.to_owned());
         self.need(Manage, &source)?;
         let default = &self.state.resolver().inherited(self.state.new_heir(name, MadeBy::Operator, false)).0;
@@ -358,8 +382,8 @@ impl Operator<'_> {
         }
         // Each setting of a trigger decides what is written to the initiation queue, or how often.
         let trigger = new.active_trigger().filter(|new| Some(*new) != old.active_trigger());
-        if let Some(queue) = trigger.and_then(|trigger| trigger.initiation_queue.clone()) {
-            self.need(Send, &Subject::Queue(queue))?;
+        if let Some(queue) = trigger.and_then(|trigger| trigger.initiation_queue.as_deref()) {
+            self.need_literal(Send, queue)?;
         }
         self.outlet(&source, [new, old, default], None, |it| it.dead_event_store.as_deref())?;
         self.outlet(&source, [new, old, default], Some(Kind::Queue), |it| it.expiry_queue.as_deref())?;

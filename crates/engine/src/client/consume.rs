@@ -118,6 +118,7 @@ impl Broker {
                 (store, None, None)
             }
             ConsumerSource::Address(address) => {
+                let address = &*self.address_meant(conn, address);
                 let right = if spec.browse { Right::Browse } else { Right::Receive };
                 asked = self.check_address(conn, address, right)?;
                 let adopted = durable_alias::address_of_object(self, conn, address, spec);
@@ -219,7 +220,6 @@ impl Broker {
             return Ok((self.create_from_template(conn, settings).ok_or_else(connection_gone)?, None, None));
         }
         settings::check_no_foreign_wildcards(&self.storage.state, address)?;
-        super::place::check_no_leading_slash(self, conn, address)?;
         if spec.must_exist {
             super::place::check_exists(&self.storage.state, address)?;
         }

@@ -11,6 +11,7 @@ pub(crate) mod deliver;
 mod durable_alias;
 pub(crate) mod flow_window;
 pub(crate) mod holdings;
+pub(crate) mod leading_slash;
 pub(crate) mod outgoing;
 pub(crate) mod place;
 pub(crate) mod producer;

@@ -2,7 +2,6 @@
 //! The crate `resolver` decides; this is what follows from it.
 
 use crate::broker::Broker;
-use crate::command::ConnId;
 use crate::link::routing::{advertised, demand, plan};
 use crate::scheduler::Task;
 use crate::state::State;
@@ -276,6 +275,10 @@ impl Tables for State {
         advertised::host_of(self, queue)
     }
 
+    fn queue_meant<'n>(&self, written: &'n str) -> &'n str {
+        Self::queue_meant(self, written)
+    }
+
     fn renamed(&self, broker: &str) -> Option<&str> {
         self.links.rosters.renamed(broker)
     }
@@ -341,28 +344,6 @@ impl State {
     pub(crate) fn is_on_path(&self, transit: &Transit) -> bool {
         transit.path.contains(&BrokerId(self.broker_id))
     }
-}
-
-/// Refuses the name of a defined channel as Universal Messaging writes it: it would be another topic here, which nothing stores. Clients
-/// of MQTT, and those of a topic that has a subscription, mean what they write.
-pub(super) fn check_no_leading_slash(
-    broker: &Broker,
-    conn: ConnId,
-    address: &Address,
-) -> Result<(), Refusal> {
-    let is_topic = address.kind == Some(Kind::Topic) && address.object.is_none();
-    let Some(name) = address.name.strip_prefix('/').filter(|_| is_topic) else { return Ok(()) };
-    let state = &broker.storage.state;
-    let is_defined =
-        state.channels.get(name).is_some_and(|key| state.stores[*key].made_by != MadeBy::FirstUse);
-    if !is_defined
-        || state.topics.abroad.has_filter(&address.name)
-        || broker.clients.open(conn).map(|conn| conn.session.is_some() || conn.is_bridge())?
-    {
-        return Ok(());
-    }
-    let text = format!("the topic '/{name}' is not the channel '{name}': leave the first / out");
-    Err(Refusal::new(Code::BadTopic, &address.name, text))
 }
 
 /// A topic to which a producer publishes, or a filter to which a consumer subscribes, with what holds for it.

@@ -269,7 +269,6 @@ impl Broker {
             }
             ProducerTarget::Address(address) | ProducerTarget::Heard(address) => {
                 self.check_address(conn, address, Right::Send)?;
-                super::place::check_no_leading_slash(self, conn, address)?;
                 let placed = self.place_for(conn, address, Intent::Put)?;
                 if let Some(topic) = publish::unheard(&self.storage.state, &placed) {
                     publish::report_unheard(self, conn, &topic, matches!(target, ProducerTarget::Heard(_)))?;

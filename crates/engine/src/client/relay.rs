@@ -55,7 +55,6 @@ impl Broker {
             address.kind = Some(Kind::Topic);
         }
         self.check_address(conn, &address, Right::Send)?;
-        super::place::check_no_leading_slash(self, conn, &address)?;
         // Only for a connection's first topic, because devices may change it with each message.
         if is_first && address.kind == Some(Kind::Topic) {
             crate::topic::publish::report_dotted_twin(self, conn, &address.name);

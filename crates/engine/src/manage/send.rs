@@ -20,7 +20,7 @@ pub(super) fn send(
     message: &Bytes,
     user: Option<String>,
 ) -> Result<Response, Refusal> {
-    let address = Address::parse(address, None)?;
+    let address = broker.storage.state.operators_address(Address::parse(address, None)?);
     // The server warns of such properties. Here each message has a connection of its own, and would get a line in the log.
     let incoming = Incoming { has_ineffective: false, ..Incoming::parse_owned(message)? };
     let before = broker.storage.state.stores.of_first_use();

@@ -62,6 +62,7 @@ pub(super) fn put_queue_asked(
     settings: QueueSettings,
     force: bool,
 ) -> Result<Response, Refusal> {
+    let name = broker.storage.state.queue_meant(name);
     if !force {
         views::check_diverts_nobody(&broker.storage.state, name)?;
     }
@@ -285,7 +286,7 @@ pub(super) fn purge_store(
 
 pub(super) fn store_key(state: &State, kind: StoreKind, name: &str) -> Result<StoreKey, Refusal> {
     let found = match kind {
-        StoreKind::Queue => state.queues.get(name),
+        StoreKind::Queue => state.queues.get(state.queue_meant(name)),
         StoreKind::Channel => state.channels.get(normalise_channel_name(name).as_str()),
     };
     found.copied().ok_or_else(|| {
