@@ -249,6 +249,10 @@ impl Broker {
                 // Named objects that keep their order wait for an event that is delayed (AK-7).
                 return Found::Nothing;
             }
+            if super::serial::rotates(&self.storage.state, store) {
+                let turns = super::serial::candidates(queue);
+                return best_of(turns, &offer, &mut self.clients.consumers, tries, first);
+            }
             let active = queue.rings.active().into_iter();
             return match best_of(active, &offer, &mut self.clients.consumers, tries, first) {
                 // The active consumer may be at another broker.

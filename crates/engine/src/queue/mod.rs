@@ -7,6 +7,7 @@ pub(crate) mod owners;
 pub(crate) mod pending;
 pub(crate) mod rings;
 pub(crate) mod routes;
+mod serial;
 
 pub(crate) use postroad_store::{groups, id_set, ready};
 

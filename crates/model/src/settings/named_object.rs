@@ -18,9 +18,9 @@ pub enum ObjectType {
     Exclusive,
     /// Several consumers, each event to one of them.
     Shared,
-    /// Several consumers, of which the first is served, and the next one after it.
+    /// Several consumers, which take turns with one event at a time. Below compatibility 0.4: the same as priority.
     Serial,
-    /// The same as serial.
+    /// Several consumers, of which the first is served, and the next one after it.
     Priority,
 }
 
