@@ -9,6 +9,9 @@ fuzz_target!(|input: (u8, &str)| {
     // Any text may reach the log, which masks URLs.
     assert!(postroad_model::url::mask_urls(text) == text || text.contains(['@', '?']));
     let hint = [None, Some(Kind::Queue), Some(Kind::Topic), Some(Kind::Channel)][usize::from(hint % 4)];
+    if let Ok(Some((channel, _))) = postroad_model::start_option::split(text) {
+        assert!(text.starts_with(channel) && !channel.contains(';'));
+    }
     let Ok(address) = Address::parse(text, hint) else { return };
     let printed = address.to_string();
     let again = Address::parse(&printed, None);

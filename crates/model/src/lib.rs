@@ -24,6 +24,7 @@ pub mod refusal;
 pub mod report;
 pub mod settings;
 pub mod small;
+pub mod start_option;
 pub mod suggest;
 pub mod transit;
 pub mod trigger;

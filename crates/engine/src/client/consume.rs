@@ -70,6 +70,11 @@ impl Broker {
         link: LinkNo,
         spec: &ConsumerSpec,
     ) -> Result<(ConsumerKey, Resolved), Refusal> {
+        if let Some(spec) = super::start::resolve(self, conn, spec)? {
+            let (key, resolved) = self.attach_consumer(conn, link, &spec)?;
+            self.clients.consumers[key].shows_event_id = true;
+            return Ok((key, resolved));
+        }
         if let Some(object) =
             spec.named_object.as_deref().filter(|it| self.storage.state.means_object(it, spec))
         {

@@ -153,6 +153,9 @@ impl State {
         if consumer.is_bridge {
             crate::hooks::mark_topology(self, entry.event(), &mut delivery.annotations);
         }
+        if consumer.shows_event_id {
+            super::start::show_event_id(&mut delivery);
+        }
         work.emit(consumer.after, Effect::Deliver(delivery));
         self.turn.note_delivery();
         delivery_count > 0

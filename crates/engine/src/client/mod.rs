@@ -24,6 +24,7 @@ pub(crate) mod run;
 pub(crate) mod send_numbers;
 pub(crate) mod settle;
 pub(crate) mod sign_on;
+mod start;
 pub(crate) mod watch;
 pub(crate) mod withheld;
 

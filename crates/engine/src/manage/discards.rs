@@ -126,7 +126,7 @@ fn above_limits(store: &Store, limited: &Store) -> u64 {
 }
 
 /// The id of the first event that arrived at this time or later.
-pub(super) fn first_since(store: &Store, time: WallMs) -> EventId {
+pub(crate) fn first_since(store: &Store, time: WallMs) -> EventId {
     let (mut low, mut high) = (1, store.next_id);
     while low < high {
         let middle = low + (high - low) / 2;

@@ -9,7 +9,7 @@ mod counts;
 mod dead_letters;
 mod definitions;
 pub(crate) mod deleted;
-mod discards;
+pub(crate) mod discards;
 mod drain;
 mod excerpt;
 mod export;

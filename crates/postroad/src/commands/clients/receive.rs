@@ -7,11 +7,14 @@ use std::time::Duration;
 use clap::{Args, ValueEnum};
 use postroad_client::codec::Fields;
 use postroad_client::{Client, Credit, Delivery, NodeKind, Receiver, ReceiverOptions};
+use postroad_model::settings::Start;
+use postroad_model::start_option;
 
 use super::connect::ConnectArgs;
 use super::failure::{Failure, failed};
 use super::parse;
 use super::show::{self, Style};
+use crate::commands::values::utc;
 
 /// The messages to receive, and their treatment.
 #[derive(Debug, Args)]
@@ -39,6 +42,12 @@ pub(crate) struct ReceiveArgs {
     /// Delete the durable subscription instead of receiving from it.
     #[arg(long, requires = "durable")]
     unsubscribe: bool,
+    /// Start at this event of a channel: an id, all or new. --verbose and --json show the id of each event.
+    #[arg(long, value_name = "ID", value_parser = start_event)]
+    start_event_id: Option<String>,
+    /// Start at the first event of a channel that arrived at this time or later: 2026-01-31T12:00:00Z.
+    #[arg(long, value_name = "TIME", value_parser = utc, conflicts_with = "start_event_id")]
+    start_time: Option<u64>,
     /// How many messages the broker may send ahead.
     #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..))]
     prefetch: u32,
@@ -72,7 +81,12 @@ enum End {
 }
 
 impl ReceiveArgs {
-    pub(super) async fn run(self, kind: Option<NodeKind>) -> Result<(), Failure> {
+    pub(super) async fn run(mut self, kind: Option<NodeKind>) -> Result<(), Failure> {
+        if let Some(id) = &self.start_event_id {
+            self.address = format!("{}{}{id}", self.address, start_option::EVENT_ID);
+        } else if let Some(time) = self.start_time {
+            self.address = format!("{}{}{time}", self.address, start_option::TIME);
+        }
         let client = self.connect.connect().await?;
         if let Some(name) = self.durable.as_deref().filter(|_| self.unsubscribe) {
             client.unsubscribe(name).await?;
@@ -171,6 +185,10 @@ impl ReceiveArgs {
             _ => Ok(()),
         }
     }
+}
+
+fn start_event(text: &str) -> Result<String, String> {
+    text.parse::<Start>().map(|_| text.to_owned())
 }
 
 /// Ends when nothing has come for `timeout`; never without one.
