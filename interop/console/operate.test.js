@@ -336,3 +336,39 @@ test('bodies are searched, only ticked results can be deleted, and the message s
   );
   await isAccessible();
 });
+
+test('a named object is created, browsed, repositioned and purged', options, async (t) => {
+  const site = await startAlone(t, '');
+  await page.goto(site.url);
+  await create('channel', 'rates');
+  for (const body of ['rate one', 'rate two', 'rate three'])
+    await site.rest('POST', '/messages', { to: 'rates', body });
+  const shown = () => site.rest('GET', '/channels/rates/named-objects/billing');
+  const hasBacklog = (events) => eventually(`a backlog of ${events}`, async () => (await shown()).backlog === events);
+  await press('New named object');
+  await fill('Name', 'billing');
+  await fill('First event', '2');
+  await isAccessible();
+  await press('Create named object');
+  const row = page.locator('tr', { hasText: 'billing' });
+  await press('Browse', row);
+  const backlog = page.getByRole('form', { name: 'Backlog of billing' });
+  await backlog.getByText('rate three').waitFor();
+  assert.deepEqual(await backlog.locator('td.does').allInnerTexts(), ['rate two', 'rate three']);
+  await press('Reposition', row);
+  await fill('Next event id', '3');
+  await isAccessible();
+  await press('Set position');
+  await confirm();
+  await hasBacklog(1);
+  await page.getByRole('form', { name: 'Position of billing' }).waitFor({ state: 'detached' });
+  await press('Reposition', row);
+  await press('Time');
+  await fill('Local time', '2001-01-01T00:00');
+  await press('Set position');
+  await confirm();
+  await hasBacklog(3);
+  await press('Purge', row);
+  await confirm();
+  await hasBacklog(0);
+});

@@ -38,6 +38,7 @@ files! {
     "policies.js": "text/javascript; charset=utf-8",
     "stores.js": "text/javascript; charset=utf-8",
     "subscribers.js": "text/javascript; charset=utf-8",
+    "objects.js": "text/javascript; charset=utf-8",
     "day.js": "text/javascript; charset=utf-8",
     "message.js": "text/javascript; charset=utf-8",
     "manage.js": "text/javascript; charset=utf-8",
