@@ -94,7 +94,7 @@ def test_only_a_commit_triggers_and_a_rollback_without_a_consumer_triggers_again
     proves("TRG-3")
 
 
-def test_a_new_trigger_and_a_resumed_queue_act_on_waiting_messages(broker, client):
+def test_a_new_trigger_and_a_resumed_or_undeleted_queue_act_on_waiting_messages(broker, client):
     broker.queues("WORK")
     client.sender("WORK").send("x")
     define(broker)
@@ -107,8 +107,12 @@ def test_a_new_trigger_and_a_resumed_queue_act_on_waiting_messages(broker, clien
     broker.api.must("PATCH", "queues", "WORK", body={"paused": False})
     eventually(lambda: written(broker), 2)
     client.receiver("WORK")
-    broker.api.must("DELETE", "queues", "WORK", query="force=true&discard=true")
+    broker.api.must("DELETE", "queues", "WORK", query="?force=true&discard=true")
     assert written(broker) == 2
+    assert client.monitor.accept(1) == ["WORK"]
+    client.round_trip()
+    assert broker.cli("undelete", "WORK").returncode == 0
+    eventually(lambda: written(broker), 3)
 
 
 def test_a_crash_neither_loses_nor_duplicates_a_trigger(broker, client):
@@ -202,11 +206,14 @@ def test_unusable_triggers_are_refused(broker):
     ]:
         assert words in broker.api.call("PUT", kind, "Q", body=settings).message
     broker.configure('[defaults.queue]\ntrigger = { initiation_queue = "I" }')
-    assert "can't be a default" in broker.cli("check", "--config", str(broker.config)).stderr
+    assert "can't be a default" in broker.cli("check", str(broker.config)).stdout
     proves("TRG-1")
 
 
-RECORD = "import json, os, sys; print(json.dumps([sys.argv[1:], os.environ['POSTROAD_TRIGGER_QUEUE'], os.environ['POSTROAD_TRIGGER_DATA']]))"
+RECORD = """
+import json, os, sys
+print(json.dumps([sys.argv[1:], os.environ["POSTROAD_TRIGGER_QUEUE"], os.environ["POSTROAD_TRIGGER_DATA"]]))
+"""
 
 
 def test_the_monitor_starts_only_listed_commands_and_survives_a_restart(broker, tmp_path):

@@ -160,6 +160,7 @@ fn undelete(storage: &mut Storage, key: StoreKey, name: String) -> Vec<String> {
         storage.work.schedule(Task::PlanRoutes(key));
     }
     storage.record(Record::StoreUndeleted { store: key, name }, true);
+    crate::trigger::settings_changed(storage, key);
     let mut warnings = kept_readers::restore(storage, key, is_renamed);
     let is_unread = storage.state.stores[key].channel().is_some_and(|channel| channel.readers.all.is_empty());
     if let StoreDefinition::Channel(settings) = &mut definition

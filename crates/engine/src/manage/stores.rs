@@ -147,6 +147,7 @@ fn put_store(
     let Some(key) = key else {
         broker.storage.state.check_disk(name)?;
         let key = broker.storage.create_store(name, definition, made_by, true);
+        crate::trigger::settings_changed(&mut broker.storage, key);
         return store_response(broker, key, true);
     };
     let store = &broker.storage.state.stores[key];
