@@ -278,6 +278,28 @@ def a_durable_subscriber_meets_a_named_object(make):
     return receiver.receive().body
 
 
+@probe("leading-slash", before=0, after=1)
+def a_queue_is_named_with_a_leading_slash(make):
+    broker = make(auto_create=True)
+    broker.queues("eur/q")
+    broker.connect().sender("/eur/q", capability="queue").send("x")
+    return broker.depth("eur/q", "queues")
+
+
+@probe("serial-rotates", before="first", after="second")
+def two_consumers_share_a_serial_object(make):
+    broker = make()
+    broker.channels("orders")
+    broker.object("orders", "billing", type="serial")
+    client = broker.connect()
+    first, second = client.receiver("orders::billing", credit=5), client.receiver("orders::billing", credit=5)
+    sender = client.sender("orders")
+    sender.send(1)
+    first.receive().accept()
+    sender.send(2)
+    return first_to_receive(first=first, second=second)
+
+
 def documented_rows():
     """The name of each row, with the value from which its new behaviour applies."""
     sections = re.findall(r"^## From \S+ to (\S+)\n([^#]*)", (ROOT / "docs/reference/compatibility.md").read_text(), re.MULTILINE)

@@ -3,7 +3,7 @@
 import proton
 import pytest
 
-from harness import eventually, symbol
+from harness import eventually, proves, symbol
 
 FAILOVER = """
 [[dlq_rule]]
@@ -79,3 +79,18 @@ def test_a_durable_subscriber_keeps_its_subscription_beside_a_later_object(make_
     broker.object("orders", "billing")
     assert client.receiver("orders", capability="topic", name="billing", durable=True).accept(1) == ["early"]
     eventually(lambda: "has the name of a named object" in broker.tail(), True)
+
+
+@pytest.mark.parametrize(("count_released", "dead"), [(True, 1), (False, 0)])
+def test_only_the_release_of_the_oldest_delivery_counts(broker, count_released, dead):
+    broker.queues("Q", count_released=count_released, max_delivery_attempts=1)
+    client = broker.connect()
+    client.sender("Q").send_all(["failed", "held", "prefetched"])
+    receiver = client.receiver("Q", credit=100)
+    failed, _, prefetched = receiver.take(3)
+    prefetched.release()
+    client.round_trip()
+    failed.release()
+    receiver.close()
+    assert (broker.depth("DLQ", "queues"), broker.depth("Q", "queues")) == (dead, 3 - dead)
+    proves("QU-20")

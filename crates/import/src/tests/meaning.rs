@@ -52,6 +52,34 @@ fn expect(imported: &Imported, claims: &[&str]) {
 }
 
 #[test]
+fn triggers_and_backout_thresholds_are_kept_or_named() {
+    let imported = script(
+        "ALTER QMGR TRIGINT(5000)\nDEF PROCESS(P) APPLICID('/bin/bill') APPLTYPE(CICS) USERDATA('u') ENVRDATA('&')\n\
+         DEF QL(A) TRIGGER INITQ(SYSTEM.DEFAULT.INITIATION.QUEUE) PROCESS(P) TRIGDATA('d') TRIGMPRI(2) BOTHRESH(3)\n\
+         DEF QL(B) TRIGGER TRIGTYPE(DEPTH) TRIGDPTH(7) INITQ(NONE) PROCESS(GONE)\n\
+         DEF QL(C) TRIGGER TRIGTYPE(SOME) INITQ(A)",
+    );
+    expect(
+        &imported,
+        &[
+            "+name = \"SYSTEM.DEFAULT.INITIATION.QUEUE\"",
+            "+application_id = \"/bin/bill\"",
+            "+application_type = 1",
+            "+interval = \"5s\"",
+            "+min_priority = 2",
+            "+depth = 7",
+            "+count_released = true",
+            "!PROCESS(P)|monitor's file",
+            "!QL(B) TRIGGER|stays on",
+            "!INITQ(NONE)|define it",
+            "!PROCESS(GONE)|only its name",
+            "!QL(C) TRIGGER|TRIGTYPE is none",
+        ],
+    );
+    expect(&script("DEF QL(I)\nDEF QL(A) NOTRIGGER INITQ(I) BOTHRESH(0)"), &["-trigger", "-count_released"]);
+}
+
+#[test]
 fn unsaid_defaults_of_activemq_are_written_or_named() {
     let defaults =
         ["+max_priority = 0", "+max_delivery_attempts = 7", "+delete_after = \"0s\"", "!not persistent"];
