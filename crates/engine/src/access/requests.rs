@@ -240,13 +240,15 @@ impl Operator<'_> {
         }
     }
 
-    /// The verdict for the queue that a name means, or for any other subject.
+    /// The verdict for the queue that a name means, or for any other subject. A `deny` for either spelling holds.
     fn verdict(&self, right: Right, subject: &Subject) -> Verdict {
+        let literal = self.literal_verdict(right, subject);
+        let is_denied = !literal.allowed && literal.entry.is_some();
         match subject {
-            Subject::Queue(name) if name.starts_with('/') => {
+            Subject::Queue(name) if name.starts_with('/') && !is_denied => {
                 self.literal_verdict(right, &Subject::Queue(self.state.queue_meant(name).to_owned()))
             }
-            _ => self.literal_verdict(right, subject),
+            _ => literal,
         }
     }
 

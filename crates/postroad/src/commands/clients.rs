@@ -76,6 +76,7 @@ pub(crate) enum ClientCommand {
     /// Start a command for each trigger message on an initiation queue
     ///
     /// Only commands that the file lists are started, with the file's arguments and without a shell.
+    /// They get the trigger message's fields as environment variables, such as POSTROAD_TRIGGER_QUEUE.
     ///
     /// Example:
     ///   postroad trigger-monitor INIT --commands triggers.toml

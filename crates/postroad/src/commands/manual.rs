@@ -9,7 +9,7 @@ use postroad_model::definition::{
     AliasSettings, AuthoritySettings, BridgeSettings, BrokerAliasSettings, LinkSettings, RemoteSettings,
     StreamSettings, SubscriptionSettings, TopicSettings,
 };
-use postroad_model::fields::Settings;
+use postroad_model::fields::{Fields, Kind, Settings};
 use postroad_model::settings::{ChannelSettings, JoinSettings, NamedObjectSettings, QueueSettings};
 use postroad_server::http::{Metric, metric_list, paths};
 use std::fmt::Write as _;
@@ -168,7 +168,12 @@ fn settings(text: &mut String) {
 
 fn settings_of<S: Settings>(title: &str, text: &mut String) {
     add(text, format_args!("\n## `{title}`\n| setting | default | meaning |\n| --- | --- | --- |\n"));
-    for field in S::fields().iter() {
+    setting_rows(S::fields(), "", text);
+}
+
+/// A row for each field, and for each key of a field that is a table.
+fn setting_rows(fields: &Fields, prefix: &str, text: &mut String) {
+    for field in fields.iter() {
         let default = match (field.required, field.show(&field.default)) {
             (true, _) => "must be written".to_owned(),
             (false, value) if value.is_null() || value.as_array().is_some_and(Vec::is_empty) => {
@@ -177,7 +182,10 @@ fn settings_of<S: Settings>(title: &str, text: &mut String) {
             (false, value) if value == "" => "blank".to_owned(),
             (false, value) => format!("`{}`", cell(&print::shown(&value))),
         };
-        add(text, format_args!("| `{}` | {default} | {} |\n", field.name, cell(&field.help)));
+        add(text, format_args!("| `{prefix}{}` | {default} | {} |\n", field.name, cell(&field.help)));
+        if let Kind::Table(keys) = &field.kind {
+            setting_rows(keys, &format!("{prefix}{}.", field.name), text);
+        }
     }
 }
 
