@@ -14,8 +14,12 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+/// The broker's allocator.
+#[global_allocator]
+static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
+
 const NOW: Now = Now { wall: 1_000_000, mono: 1_000 };
-const RUNS: usize = 3;
+const RUNS: usize = 5;
 const POLICIES: usize = 1_000;
 
 /// The response to one request, and the work that it causes.
@@ -86,9 +90,13 @@ fn change_for(queues: usize) -> Duration {
 }
 
 fn main() -> ExitCode {
-    let best = |queues| (0..RUNS).map(|_| change_for(queues)).min().unwrap_or_default();
-    let (few, many) = (best(10_000), best(100_000));
+    // The sizes take turns, so that a change of the machine's speed affects both.
+    let (few, many): (Vec<_>, Vec<_>) = (0..RUNS).map(|_| (change_for(10_000), change_for(100_000))).unzip();
+    let [few, many] = [few, many].map(|mut times| {
+        times.sort_unstable();
+        times[RUNS / 2]
+    });
     let ratio = many.as_secs_f64() / few.as_secs_f64();
-    println!("ratio of the best runs: {ratio:.1}");
+    println!("ratio of the medians: {ratio:.1}");
     if ratio <= 12.0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
