@@ -215,6 +215,7 @@ pub fn alias_used<'t>(tables: &'t impl Tables, ask: &Ask<'_>, place: &Place) -> 
     let Some(Object::Alias(alias)) = tables.object(ask.queue) else { return None };
     let is_its_target = match place {
         Place::Queue(_) | Place::Channel(_) => true,
+        Place::Topic(_) => alias.topic_object().is_some(),
         Place::Away { .. } => ask.broker.is_none_or(str::is_empty) && tables.object(&alias.target).is_none(),
         _ => false,
     };

@@ -244,3 +244,11 @@ pub(crate) fn bad_default(name: &str, broker: &str, found: Option<Object<'_>>) -
         )
     })
 }
+
+pub(crate) fn alias_of_topic(name: &str) -> Refusal {
+    let text = format!(
+        "'{}' is the alias of a topic: a message from another broker is published there, but a join needs a queue or channel",
+        shorten(name)
+    );
+    Refusal::new(Code::QType, name, text)
+}

@@ -280,6 +280,15 @@ impl<T: Tables, L: Log> Resolver<'_, T, L> {
             Some(queue) if self.ask.intent == Intent::Get => (queue.as_str(), DestinationKind::Queue),
             _ => (alias.target.as_str(), alias.kind),
         };
+        if let Some(object) = alias.topic_object().filter(|_| kind == DestinationKind::Topic) {
+            self.decided(Row::L5, name);
+            refuse::unless_open(name, alias, self.ask.intent)?;
+            // A topic is no store. The engine publishes an addressed message, and a join can't end there.
+            if self.ask.intent == Intent::Arrive {
+                return Err(refuse::alias_of_topic(name));
+            }
+            return self.topic_object(object);
+        }
         let object = match kind {
             DestinationKind::Queue => self.tables.object(target),
             DestinationKind::Topic => None,

@@ -3,7 +3,9 @@
 use super::filter::DestinationKind;
 use super::{Noun, bad_if_written, bad_name};
 use crate::fields::{Fault, Settings};
-use crate::name::{check_broker_name, check_channel_name, check_queue_name, normalise_channel_name};
+use crate::name::{
+    check_broker_name, check_channel_name, check_object_name, check_queue_name, normalise_channel_name,
+};
 use crate::settings::QueueSettings;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -12,7 +14,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct AliasSettings {
-    /// The queue, channel or remote definition that is meant.
+    /// The queue, channel or remote definition that is meant. With kind = "topic" also topic-object://NAME.
     pub target: String,
     /// Whether the target is a queue or a channel.
     pub kind: DestinationKind,
@@ -45,6 +47,16 @@ impl Default for AliasSettings {
     }
 }
 
+impl AliasSettings {
+    /// The name of the topic object that is its target, and what is written behind that name.
+    #[must_use]
+    pub fn topic_object(&self) -> Option<&str> {
+        self.target
+            .strip_prefix("topic-object://")
+            .filter(|name| self.kind == DestinationKind::Topic && !name.is_empty())
+    }
+}
+
 impl Settings for AliasSettings {
     const NOUN: Noun = Noun::Alias;
 
@@ -54,6 +66,7 @@ impl Settings for AliasSettings {
             _ if target.is_empty() => {
                 Some(Fault::new("target", "is missing", "write the name of a queue or channel"))
             }
+            _ if self.topic_object().is_some() => bad_name("target", check_object_name(target)),
             DestinationKind::Queue => bad_name("target", check_queue_name(target)),
             DestinationKind::Topic => bad_name("target", check_channel_name(&normalise_channel_name(target))),
         };

@@ -10,6 +10,7 @@ pub(crate) mod parked;
 pub(crate) mod receive;
 pub(crate) mod receiver;
 mod redelivery;
+mod redirect;
 pub(crate) mod send;
 pub(crate) mod sender;
 pub(crate) mod transit;

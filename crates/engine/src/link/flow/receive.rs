@@ -1,6 +1,7 @@
 //! Messages that come on a flow. A message is taken (stored, known already, or dead-lettered) in one step with its number, or
 //! the flow waits: there is no third way.
 
+use crate::access::Subject;
 use crate::broker::Broker;
 use crate::client::place::Placed;
 use crate::client::redelivery::Tries;
@@ -11,7 +12,8 @@ use crate::ingest::arrive::Arrival;
 use crate::ingest::event::Facts;
 use crate::ingest::{Body, Candidate, Source};
 use crate::link::flow::channel_wait::ChannelWait;
-use crate::link::flow::{parked, receiver, transit};
+use crate::link::flow::redirect::Turn;
+use crate::link::flow::{parked, receiver, redirect, transit};
 use crate::link::foreign;
 use crate::link::owner::home;
 use crate::link::peer::connect;
@@ -53,6 +55,14 @@ struct Way {
     store: StoreKey,
     /// The facts that the message has there: with other names for its onward way, if it goes on.
     transit: Option<Arc<Transit>>,
+    /// The message begins a new path here, and takes this mark along.
+    mark: Option<StoreUid>,
+}
+
+impl Way {
+    const fn to(store: StoreKey, transit: Option<Arc<Transit>>) -> Self {
+        Self { store, transit, mark: None }
+    }
 }
 
 /// Why a flow brings no more.
@@ -143,7 +153,12 @@ impl Intake<'_> {
         } else {
             (None, None)
         };
-        let taken = match unusable.map_or_else(|| self.way(&carried), |refusal| Err(*refusal)) {
+        let way = unusable.map_or_else(|| self.way(&carried), |refusal| Err(*refusal));
+        if let Ok(Way { mark: Some(mark), .. }) = way {
+            carried.origin = None;
+            carried.path.push(mark);
+        }
+        let taken = match way {
             // A copy that the link's filters stop is no dead letter: its original stays where it was published.
             _ if self.is_filtered(&carried) => Ok(()),
             Ok(way) if is_sent_again(self.state(), way.store, &message, &carried) => {
@@ -156,6 +171,7 @@ impl Intake<'_> {
             Err(refusal) if refusal.code == Code::LimitReached && home::is_returning(&carried.path) => {
                 Err(refusal)
             }
+            Err(refusal) if refusal.code == Code::QType => self.take_for_alias(message, carried, &refusal),
             Err(refusal) => self.take_dead(message, carried, &refusal),
         };
         taken.map_err(Stop::Refused)?;
@@ -264,23 +280,25 @@ impl Intake<'_> {
         {
             return Ok(way.clone());
         }
-        let Way { store, transit } = match self.target {
-            Some(store) if self.on_demand => Way { store, transit: carried.transit.clone() },
+        let Way { store, transit, mark } = match self.target {
+            Some(store) if self.on_demand => Way::to(store, carried.transit.clone()),
             Some(store) if storage.state.fanout.log == Some(store) && is_addressed(carried) => {
                 way_of_repeated(storage, store, carried)?
             }
-            Some(store) => Way { store, transit: pinned(&storage.state, store, carried) },
+            Some(store) => Way::to(store, pinned(&storage.state, store, carried)),
             None => way_of(storage, conn, carried)?,
         };
         let transit = transit.map(|transit| storage.state.with_link_user(conn, store, transit));
-        let way = Way { store, transit };
-        self.latest = carried.transit.clone().map(|brought| (brought, way.clone()));
+        let way = Way { store, transit, mark };
+        // A mark depends on more than the facts that messages share.
+        self.latest =
+            carried.transit.clone().filter(|_| mark.is_none()).map(|brought| (brought, way.clone()));
         Ok(way)
     }
 
     fn take_into(
         &mut self,
-        Way { store, transit }: Way,
+        Way { store, transit, .. }: Way,
         message: Incoming,
         carried: Carried,
     ) -> Result<(), Refusal> {
@@ -488,6 +506,34 @@ impl Intake<'_> {
         false
     }
 
+    /// Publishes a message for the alias of a topic object, as if a client had sent it here. Any other one has no way.
+    #[cold]
+    fn take_for_alias(
+        &mut self,
+        message: Incoming,
+        carried: Carried,
+        refusal: &Refusal,
+    ) -> Result<(), Refusal> {
+        let Some(topic) = redirect::topic_behind_alias(self.state(), &carried) else {
+            return self.take_dead(message, carried, refusal);
+        };
+        if let Err(refusal) = self.state().check_bringing(self.conn, &Subject::Topic(topic.clone())) {
+            return self.take_dead(message, carried, &refusal);
+        }
+        let log = self.broker.storage.topic_log();
+        let transit =
+            carried.transit.clone().map(|transit| self.state().with_link_user(self.conn, log, transit));
+        let event = arriving_event(&mut self.broker.storage.state, self.conn, log, message, carried, transit);
+        // The path tells subscriptions how often the message has come back to them.
+        let Extra { path, report, publisher, .. } = event.extra.as_deref().cloned().unwrap_or_default();
+        let extra = Extra { path, report, publisher, ..Extra::default() };
+        let published =
+            publish::publish_to_topic(self.broker, &topic, event.body, &Facts::of(&event), extra, false);
+        let taken = published.or_else(|refusal| self.dead_letter(&event, log, &refusal));
+        self.broker.storage.state.bodies.release(event.body, false);
+        taken
+    }
+
     /// A message without a way becomes a dead letter of the broker that found out.
     fn take_dead(&mut self, message: Incoming, carried: Carried, refusal: &Refusal) -> Result<(), Refusal> {
         let queue = self.broker.storage.dead_letter_queue();
@@ -586,7 +632,7 @@ fn way_of_repeated(storage: &mut Storage, topics: StoreKey, carried: &Carried) -
         }
         _ => topics,
     };
-    Ok(Way { store, transit: Some(Arc::new(Transit { destination: None, ..transit })) })
+    Ok(Way::to(store, Some(Arc::new(Transit { destination: None, ..transit }))))
 }
 
 /// Where a message goes that returns to its queue. That may have been deleted meanwhile, or be one for messages in transit.
@@ -597,23 +643,20 @@ fn way_home(storage: &mut Storage, conn: ConnId, carried: &Carried) -> Result<Wa
     let Some(to) =
         to.filter(|to| to.broker == state.settings.name && transit::passes_through(state, &to.store))
     else {
-        let Way { mut store, transit } = way_of(storage, conn, carried)?;
+        let Way { mut store, transit, .. } = way_of(storage, conn, carried)?;
         if let Some((to, transit)) =
             to.zip(transit.as_ref()).filter(|_| storage.state.stores[store].is_transmission())
         {
             store = no_route::way_for(&mut storage.state, &to.broker, &transit.path, Some(&to.store))
                 .unwrap_or(store);
         }
-        return Ok(Way {
-            store,
-            transit: transit.map(|transit| storage.state.with_link_user(conn, store, transit)),
-        });
+        return Ok(Way::to(store, transit.map(|transit| storage.state.with_link_user(conn, store, transit))));
     };
     let store = match state.queues.get(to.store.as_str()) {
         Some(&queue) => state.check_bringing_to(conn, queue).map(|()| queue)?,
         None => transit::queue_for(storage, conn, &to.store, &QueueTraits::default())?,
     };
-    Ok(Way { store, transit: carried.transit.clone() })
+    Ok(Way::to(store, carried.transit.clone()))
 }
 
 /// Where an addressed message goes on.
@@ -635,9 +678,19 @@ fn way_of(storage: &mut Storage, conn: ConnId, carried: &Carried) -> Result<Way,
         intent: Intent::Arrive,
     };
     let placed = storage.place_asked(&ask);
+    if let Ok(Placed { store, envelope: Some(envelope), .. }) = &placed
+        && let Some(next) = envelope.destination.as_ref().filter(|next| *next != to)
+        && !home::is_returning(&carried.path)
+        && let Some(way) = way_back(&storage.state, carried, to, *store, next)?
+    {
+        return storage.state.check_passing(conn, &to.store, &to.broker).map(|()| way);
+    }
     // A hub may send a message back to a queue of its sender's broker. Only one that would leave again is in a loop.
-    let ends_here = placed.as_ref().is_ok_and(|placed| placed.envelope.is_none());
-    if !ends_here && storage.state.is_on_path(transit) {
+    let leaves = match &placed {
+        Ok(placed) => placed.envelope.is_some(),
+        Err(refusal) => refusal.code == Code::UnknownBroker,
+    };
+    if leaves && storage.state.is_on_path(transit) {
         let text = format!("the message for {} came back to this broker: check its ways", shown());
         return Err(Refusal::new(Code::RouteLoop, shown(), text));
     }
@@ -648,7 +701,7 @@ fn way_of(storage: &mut Storage, conn: ConnId, carried: &Carried) -> Result<Way,
     {
         storage.state.check_passing(conn, &to.store, &to.broker)?;
         if let Some(store) = no_route::queue_for_way(storage, &to.broker) {
-            return Ok(Way { store, transit: Some(Arc::clone(transit)) });
+            return Ok(Way::to(store, Some(Arc::clone(transit))));
         }
     }
     let placed = placed.map_err(|refusal| storage.state.refusal_for_neighbour(conn, &to.store, refusal));
@@ -664,7 +717,35 @@ fn way_of(storage: &mut Storage, conn: ConnId, carried: &Carried) -> Result<Way,
         Some(next) if next != *to => Arc::new(Transit { destination: Some(next), ..Transit::clone(transit) }),
         _ => Arc::clone(transit),
     };
-    Ok(Way { store, transit: Some(transit) })
+    Ok(Way::to(store, Some(transit)))
+}
+
+/// The way of a message for `to` that a definition here sends to `next`, if that lies back where it came from.
+fn way_back(
+    state: &State,
+    carried: &Carried,
+    to: &Destination,
+    store: StoreKey,
+    next: &Destination,
+) -> Result<Option<Way>, Refusal> {
+    let mark = match redirect::turn(state, carried, to, store, &next.broker) {
+        Turn::Onward => return Ok(None),
+        Turn::ToNeighbour => None,
+        Turn::Anew(mark) => Some(mark),
+        Turn::Loop => {
+            let shown = format!("{}@{}", shorten(&to.store), shorten(&to.broker));
+            let text =
+                format!("the message for {shown} came back to this broker: its definitions lead in a circle");
+            return Err(Refusal::new(Code::RouteLoop, shown, text));
+        }
+    };
+    let mut transit = carried.transit.as_deref().cloned().unwrap_or_default();
+    transit.destination = Some(next.clone());
+    if mark.is_some() {
+        transit.path.clear();
+        transit.from = None;
+    }
+    Ok(Some(Way { store, transit: Some(Arc::new(transit)), mark }))
 }
 
 fn is_addressed(carried: &Carried) -> bool {
@@ -689,7 +770,7 @@ fn known_by<'m>(state: &State, store: StoreKey, message: &'m Incoming, carried: 
         return (carried.known_by_id && state.compatibility.has(Behaviour::NetworkDedupe)).then_some(id);
     }
     let dedupes = state.store(store)?.publisher_dedupe() == PublisherDedupe::MessageId;
-    (dedupes && carried.path.is_empty()).then_some(id)
+    (dedupes && carried.path.iter().all(redirect::is_mark)).then_some(id)
 }
 
 fn is_sent_again(state: &State, store: StoreKey, message: &Incoming, carried: &Carried) -> bool {

@@ -53,7 +53,7 @@ pub(crate) struct Register {
 }
 
 /// A hash that is the same in every version.
-pub(super) fn hash_of(parts: &[&str]) -> StoreUid {
+pub(crate) fn hash_of(parts: &[&str]) -> StoreUid {
     let start = Origin { store: StoreUid([0x5b; 16]), event: 0 };
     parts.iter().fold(start, |hash, part| hash.under_name(part).under_name("\0")).store
 }
