@@ -244,6 +244,7 @@ const fn has_rare_notes(added: &Annotations) -> bool {
         sender: _,
         begins_group: _,
         topology: _,
+        transit: _,
     } = added;
     *archive_duplicate || *in_delivery || events_skipped.is_some() || topic.is_some() || dead.is_some()
 }

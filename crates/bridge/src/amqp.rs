@@ -1,5 +1,6 @@
 //! AMQP 1.0 in the client's role. Each flow has a session of its own, because some servers end the session of a link that fails.
 
+use crate::addressed::Addressed;
 use crate::setup::Setup;
 use crate::wire::{Failure, Heard, Loss, Outcome, Receipt, Ticket, Wire};
 use bytes::{Bytes, BytesMut};
@@ -20,6 +21,7 @@ use postroad_amqp_codec::{AmqpError, Encode, Fields, Symbol, Value};
 use postroad_engine_api::Delivery;
 use postroad_model::definition::{BridgeRule, DestinationKind, FetchPosition};
 use postroad_model::message::{Incoming, Message};
+use postroad_model::transit::Destination;
 use postroad_wire::Output;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -38,6 +40,7 @@ const STREAM_OFFSET: &str = "rabbitmq:stream-offset-spec";
 /// A link at the server.
 #[derive(Debug)]
 struct Link {
+    flow: usize,
     session: SessionId,
     id: LinkId,
     /// Tells it from the earlier links of its flow.
@@ -63,8 +66,10 @@ pub(crate) struct Amqp {
     connection: Connection,
     /// The server's name in trails.
     server: String,
-    /// The link of each flow.
+    /// The link of each flow, in the slot of its number. Behind them are those of `addressed`.
     links: Vec<Option<Link>>,
+    /// The attached flows that serve a transmission queue.
+    addressed: BTreeMap<usize, Addressed>,
     attaches: u64,
     /// Whether the server is RabbitMQ 4 or later, where any queue may be a stream. `None` if it names no product.
     has_streams: Option<bool>,
@@ -95,6 +100,7 @@ impl Amqp {
             connection: Connection::initiate(config, setup.login.clone(), now),
             server: setup.foreign_server(),
             links: settings.send.iter().chain(&settings.fetch).map(|_| None).collect(),
+            addressed: BTreeMap::new(),
             attaches: 0,
             has_streams: None,
             events: Vec::new(),
@@ -103,7 +109,7 @@ impl Amqp {
         }
     }
 
-    fn flow_where(&self, is_it: impl Fn(&Link) -> bool) -> Option<usize> {
+    fn slot_where(&self, is_it: impl Fn(&Link) -> bool) -> Option<usize> {
         self.links.iter().position(|link| link.as_ref().is_some_and(&is_it))
     }
 
@@ -126,26 +132,26 @@ impl Amqp {
                 Event::Failed(error) => self.events.push(Heard::Ended(Loss::plain(failure(&error)))),
                 Event::End { session, error } => {
                     self.lose(
-                        self.flow_where(|it| it.session == session),
+                        self.slot_where(|it| it.session == session),
                         loss("the server ended the session", error.as_ref()),
                     );
                 }
                 Event::SessionFailed { session, error } => {
                     self.lose(
-                        self.flow_where(|it| it.session == session),
+                        self.slot_where(|it| it.session == session),
                         Loss::plain(format!("the server broke the protocol: {error}")),
                     );
                 }
                 Event::LinkFailed { link, error } => {
                     self.lose(
-                        self.flow_where(|it| it.id == link),
+                        self.slot_where(|it| it.id == link),
                         Loss::plain(format!("the server broke the protocol: {error}")),
                     );
                 }
                 Event::Detach { link, closed, error } => {
                     let _ = self.connection.detach(link, closed, None);
                     self.lose(
-                        self.flow_where(|it| it.id == link),
+                        self.slot_where(|it| it.id == link),
                         loss("the server refuses the address", error.as_ref()),
                     );
                 }
@@ -153,13 +159,14 @@ impl Amqp {
                 Event::Credit { link, limit, .. } => {
                     if let Some(link) = self.links.iter_mut().flatten().find(|it| it.id == link) {
                         link.limit = limit;
+                        self.addressed.entry(link.flow).and_modify(|addressed| addressed.is_blocked = false);
                     }
                 }
                 Event::Outcome { link, first, last, state, settled } => {
                     self.answered(link, (first, last), state.as_deref(), settled);
                 }
                 Event::Transfer { link, delivery, payload, more, aborted, .. } => {
-                    if let Some(flow) = self.flow_where(|it| it.id == link) {
+                    if let Some(flow) = self.slot_where(|it| it.id == link) {
                         self.take_piece(flow, delivery, (!aborted).then_some(payload), more);
                     }
                 }
@@ -181,16 +188,132 @@ impl Amqp {
         }
     }
 
-    fn lose(&mut self, flow: Option<usize>, loss: Loss) {
-        if let Some(flow) = flow {
-            self.detach(flow);
-            self.events.push(Heard::Detached(flow, loss));
+    fn lose(&mut self, slot: Option<usize>, loss: Loss) {
+        let Some((slot, link)) = slot.and_then(|slot| Some((slot, self.links[slot].as_ref()?))) else {
+            return;
+        };
+        let flow = link.flow;
+        if let Some(addressed) = self.addressed.get_mut(&flow).filter(|_| link.tickets.is_empty()) {
+            // Only one address is lost, and no message with it.
+            addressed.remove(slot, (link.count == 0).then_some(loss));
+            return self.end_link(slot);
         }
+        self.detach(flow);
+        self.events.push(Heard::Detached(flow, loss));
+    }
+
+    fn end_link(&mut self, slot: usize) {
+        if let Some(link) = self.links[slot].take() {
+            // A closing detach would delete a durable subscription. Both fail only for what has ended already.
+            let _ = self.connection.detach(link.id, false, None);
+            let _ = self.connection.end(link.session, None);
+        }
+    }
+
+    /// The slot of the link over which a flow that serves a transmission queue reaches an address. `None` while there is none.
+    fn slot_for(&mut self, flow: usize, address: &str) -> Result<Option<usize>, Loss> {
+        let Some(addressed) = self.addressed.get_mut(&flow) else { return Ok(None) };
+        if let Some(slot) = addressed.slot_of(address) {
+            return Ok(Some(slot));
+        } else if let Some(loss) = addressed.take_refusal(address) {
+            return Err(loss);
+        }
+        if addressed.is_full() {
+            let is_idle =
+                |slot: &usize| self.links[*slot].as_ref().is_none_or(|link| link.tickets.is_empty());
+            let Some(idle) = addressed.slots().find(is_idle) else { return Ok(None) };
+            addressed.remove(idle, None);
+            self.end_link(idle);
+        }
+        let link = self.try_attach(flow, None, Some(address)).map_err(|error| Loss {
+            reason: format!("no link can be attached: {error}"),
+            failure: Some(Failure::Busy),
+        })?;
+        let flows = self.setup.settings.send.len() + self.setup.settings.fetch.len();
+        let slot =
+            (flows..self.links.len()).find(|slot| self.links[*slot].is_none()).unwrap_or(self.links.len());
+        self.links.resize_with(self.links.len().max(slot + 1), || None);
+        self.links[slot] = Some(link);
+        self.addressed.entry(flow).or_default().add(address.to_owned(), slot);
+        Ok(None)
+    }
+
+    /// Sends a message of a transmission queue to its own queue at the server; false if it has to wait.
+    fn send_addressed(&mut self, flow: usize, delivery: &Delivery, to: &Destination) -> bool {
+        let address = rule_of(&self.setup, flow).0.target_for(&to.store);
+        let is_done = match self.slot_for(flow, &address) {
+            Ok(None) => false,
+            Ok(Some(slot)) => {
+                let here = trail::queue(&format!("{}@{}", to.store, to.broker), &self.setup.broker);
+                self.transfer(slot, delivery, &here, &address)
+            }
+            Err(Loss { reason, failure }) => {
+                let failure = failure.filter(|it| *it == Failure::Busy).unwrap_or(Failure::Denied);
+                let outcome = Outcome::Failed(failure, format!("{address}: {reason}"));
+                self.events.push(Heard::Outcome(flow, delivery.tag, outcome));
+                true
+            }
+        };
+        self.addressed.entry(flow).or_default().is_blocked = !is_done;
+        is_done
+    }
+
+    /// Sends a message from the place `here` over a link to an address; false if the link has no credit.
+    fn transfer(&mut self, slot: usize, delivery: &Delivery, here: &str, address: &str) -> bool {
+        let Some(link) = self.links[slot].as_mut().filter(|link| link.count < link.limit) else {
+            return false;
+        };
+        let flow = link.flow;
+        let ((rule, _), message, ticket) = (rule_of(&self.setup, flow), &delivery.message, delivery.tag);
+        let topic = delivery.annotations.topic.as_deref();
+        let trail = Trail::of(message);
+        if trail.has(here) || trail.has(&place_there(rule, address, &self.server)) {
+            self.events.push(Heard::Outcome(flow, ticket, Outcome::Looped));
+            return true;
+        }
+        self.front.clear();
+        let header = Header {
+            durable: delivery.durable,
+            priority: delivery.priority,
+            ttl: delivery.ttl_ms,
+            ..Header::default()
+        };
+        header.encode(&mut self.front);
+        let trail = trail.sent_from(here, delivery.annotations.topology);
+        let added = [(trail::ANNOTATION, trail.as_str())]
+            .into_iter()
+            .chain(topic.map(|topic| ("x-opt-postroad-topic", topic)));
+        // The annotations were checked when the message came in.
+        let is_merged = write_message_annotations(&mut self.front, message.annotations(), added).is_ok();
+        let stored = (message.bytes(), if is_merged { message.annotations_len() as usize } else { 0 });
+        let head =
+            postroad_amqp::Delivery { tag: DeliveryTag::from_number(link.count), ..Default::default() };
+        match self.connection.send_stored(link.id, &head, &self.front, stored) {
+            Ok(number) => {
+                link.count = number + 1;
+                link.tickets.insert(number, ticket);
+            }
+            Err(ApiMisuse::MessageTooLarge) => {
+                self.events.push(Heard::Outcome(
+                    flow,
+                    ticket,
+                    Outcome::Failed(
+                        Failure::Invalid,
+                        "it is larger than the server takes, by its limit when the bridge connected".into(),
+                    ),
+                ));
+            }
+            // The link or its credit is gone, which an event says.
+            Err(_) => return false,
+        }
+        true
     }
 
     /// Without its terminus the answer is a refusal, and the detach with the reason follows.
     fn attached(&mut self, id: LinkId, attach: &Attach) {
-        let Some(flow) = self.flow_where(|it| it.id == id) else { return };
+        // The links of a flow that serves a transmission queue have other slots, and only need credit.
+        let flows = self.setup.settings.send.len() + self.setup.settings.fetch.len();
+        let Some(flow) = self.slot_where(|it| it.id == id).filter(|slot| *slot < flows) else { return };
         let (rule, sends) = rule_of(&self.setup, flow);
         let is_accepted = match &attach.source {
             _ if sends => attach.target.is_some(),
@@ -215,7 +338,7 @@ impl Amqp {
         state: Option<&DeliveryState>,
         settled: bool,
     ) {
-        let Some(flow) = self.flow_where(|it| it.id == id) else { return };
+        let Some(slot) = self.slot_where(|it| it.id == id) else { return };
         let outcome = match state {
             Some(DeliveryState::Accepted) => Outcome::Confirmed,
             Some(DeliveryState::Rejected { error }) => {
@@ -238,7 +361,8 @@ impl Amqp {
             // It fails only for a link that is gone, which an event says.
             let _ = self.connection.settle_outgoing(id, first, last, state.cloned());
         }
-        let Some(link) = &mut self.links[flow] else { return };
+        let Some(link) = &mut self.links[slot] else { return };
+        let flow = link.flow;
         let tickets = link.tickets.extract_if(first..=last, |_, _| true);
         self.events.extend(tickets.map(|(_, ticket)| Heard::Outcome(flow, ticket, outcome.clone())));
     }
@@ -315,17 +439,28 @@ impl Amqp {
         }
     }
 
-    fn try_attach(&mut self, flow: usize, position: Option<FetchPosition>) -> Result<Link, ApiMisuse> {
+    /// `address` replaces the target of the flow's rule.
+    fn try_attach(
+        &mut self,
+        flow: usize,
+        position: Option<FetchPosition>,
+        address: Option<&str>,
+    ) -> Result<Link, ApiMisuse> {
         let position =
             position.filter(|it| self.has_streams.unwrap_or(matches!(it, FetchPosition::Offset(_))));
         let session = self.connection.begin(SessionOptions::default())?;
-        let id =
-            self.connection.attach(session, attach_of(&self.setup, flow, position)).inspect_err(|_| {
-                let _ = self.connection.end(session, None);
-            })?;
+        let mut attach = attach_of(&self.setup, flow, position);
+        if let (Some(address), Some(TargetKind::Target(target))) = (address, &mut attach.target) {
+            target.address = Some(address.to_owned());
+            attach.name = format!("{} {}", attach.name, self.attaches);
+        }
+        let id = self.connection.attach(session, attach).inspect_err(|_| {
+            let _ = self.connection.end(session, None);
+        })?;
         self.attaches += 1;
         let (tickets, pieces) = (BTreeMap::new(), BytesMut::new());
         Ok(Link {
+            flow,
             session,
             id,
             attach: self.attaches,
@@ -497,7 +632,11 @@ impl Wire for Amqp {
     }
 
     fn attach(&mut self, flow: usize, position: Option<FetchPosition>) {
-        match self.try_attach(flow, position) {
+        if self.setup.settings.send.get(flow).is_some_and(|rule| rule.served_broker().is_some()) {
+            self.addressed.insert(flow, Addressed::default());
+            return self.events.push(Heard::Attached(flow));
+        }
+        match self.try_attach(flow, position, None) {
             Ok(link) => self.links[flow] = Some(link),
             Err(error) => self
                 .events
@@ -507,68 +646,33 @@ impl Wire for Amqp {
 
     fn detach(&mut self, flow: usize) {
         self.release(flow);
-        if let Some(link) = self.links[flow].take() {
-            // A closing detach would delete a durable subscription. Both fail only for what has ended already.
-            let _ = self.connection.detach(link.id, false, None);
-            let _ = self.connection.end(link.session, None);
+        self.end_link(flow);
+        if let Some(addressed) = self.addressed.remove(&flow) {
+            addressed.slots().for_each(|slot| self.end_link(slot));
         }
     }
 
     fn credit(&self, flow: usize) -> u64 {
-        self.links[flow].as_ref().map_or(0, |link| link.limit.saturating_sub(link.count))
+        match self.addressed.get(&flow) {
+            Some(addressed) if addressed.is_blocked => 0,
+            Some(_) => self.setup.settings.prefetch.into(),
+            None => self.links[flow].as_ref().map_or(0, |link| link.limit.saturating_sub(link.count)),
+        }
     }
 
     fn send(&mut self, flow: usize, delivery: &Delivery, is_of_queue: bool) -> bool {
-        let Some(link) = self.links[flow].as_mut().filter(|link| link.count < link.limit) else {
-            return false;
-        };
-        let ((rule, _), message, ticket) = (rule_of(&self.setup, flow), &delivery.message, delivery.tag);
-        let topic = delivery.annotations.topic.as_deref();
+        if let Some(to) =
+            delivery.annotations.transit.as_ref().and_then(|transit| transit.destination.as_ref())
+        {
+            return self.addressed.contains_key(&flow) && self.send_addressed(flow, delivery, to);
+        }
+        let setup = Arc::clone(&self.setup);
+        let (rule, _) = rule_of(&setup, flow);
         let here = match is_of_queue {
-            true => trail::queue(&rule.from, &self.setup.broker),
-            false => trail::topic(topic.unwrap_or(&rule.from), &self.setup.broker),
+            true => trail::queue(&rule.from, &setup.broker),
+            false => trail::topic(delivery.annotations.topic.as_deref().unwrap_or(&rule.from), &setup.broker),
         };
-        let trail = Trail::of(message);
-        if trail.has(&here) || trail.has(&place_there(rule, rule.target(), &self.server)) {
-            self.events.push(Heard::Outcome(flow, ticket, Outcome::Looped));
-            return true;
-        }
-        self.front.clear();
-        let header = Header {
-            durable: delivery.durable,
-            priority: delivery.priority,
-            ttl: delivery.ttl_ms,
-            ..Header::default()
-        };
-        header.encode(&mut self.front);
-        let trail = trail.sent_from(&here, delivery.annotations.topology);
-        let added = [(trail::ANNOTATION, trail.as_str())]
-            .into_iter()
-            .chain(topic.map(|topic| ("x-opt-postroad-topic", topic)));
-        // The annotations were checked when the message came in.
-        let is_merged = write_message_annotations(&mut self.front, message.annotations(), added).is_ok();
-        let stored = (message.bytes(), if is_merged { message.annotations_len() as usize } else { 0 });
-        let head =
-            postroad_amqp::Delivery { tag: DeliveryTag::from_number(link.count), ..Default::default() };
-        match self.connection.send_stored(link.id, &head, &self.front, stored) {
-            Ok(number) => {
-                link.count = number + 1;
-                link.tickets.insert(number, ticket);
-            }
-            Err(ApiMisuse::MessageTooLarge) => {
-                self.events.push(Heard::Outcome(
-                    flow,
-                    ticket,
-                    Outcome::Failed(
-                        Failure::Invalid,
-                        "it is larger than the server takes, by its limit when the bridge connected".into(),
-                    ),
-                ));
-            }
-            // The link or its credit is gone, which an event says.
-            Err(_) => return false,
-        }
-        true
+        self.transfer(flow, delivery, &here, rule.target())
     }
 
     fn grant(&mut self, flow: usize, room: u64) {
@@ -591,7 +695,8 @@ impl Wire for Amqp {
     }
 
     fn close(&mut self) {
-        (0..self.links.len()).for_each(|flow| self.release(flow));
+        let flows = self.setup.settings.send.len() + self.setup.settings.fetch.len();
+        (0..flows).for_each(|flow| self.release(flow));
         // It fails only if the connection is over.
         let _ = self.connection.close(None);
     }

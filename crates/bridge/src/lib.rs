@@ -13,6 +13,7 @@
 //! **What it must never know.** Sockets, threads, the time, or when to connect again. It keeps no truth: the engine and the server
 //! have every message that is not confirmed.
 
+mod addressed;
 mod amqp;
 mod bridge;
 mod inflow;

@@ -15,7 +15,7 @@ use postroad_model::id::{BodyId, EventId};
 use postroad_model::message::Message;
 use postroad_model::refusal::Refusal;
 use postroad_model::settings::NamedObjectSettings;
-use postroad_model::transit::{Carried, FlowAnswer, FlowRequest, Hello};
+use postroad_model::transit::{Carried, FlowAnswer, FlowRequest, Hello, Transit};
 use postroad_record::BodyPlace;
 use std::sync::Arc;
 
@@ -118,6 +118,8 @@ pub struct Annotations {
     pub begins_group: bool,
     /// For a bridge: the digest of the links over which this publication was offered to other brokers.
     pub topology: Option<std::num::NonZeroU64>,
+    /// For a bridge that serves a transmission queue: where the message goes.
+    pub transit: Option<Arc<Transit>>,
 }
 
 /// The answer to a publish.

@@ -9,6 +9,9 @@ use postroad_record::{DeadLetter, HeaderValue, StoredEvent};
 use postroad_selector::{LIKE_WEIGHT, Properties, Value};
 use std::cell::OnceCell;
 
+/// The identifier of the broker to which a message is addressed. A bridge picks its messages from a transmission queue by it.
+pub(crate) const DESTINATION_BROKER: &str = "postroad_destination_broker";
+
 /// An event and its message.
 #[derive(Debug)]
 pub(crate) struct View<'a> {
@@ -41,6 +44,7 @@ impl Properties for View<'_> {
             "JMSTimestamp" => value(self.message.creation_time()),
             "JMSXGroupID" => value(self.message.group_id()),
             "JMSDestination" => self.derived().destination.as_deref().map_or(Value::Null, Value::Text),
+            DESTINATION_BROKER => self.event.destination().map_or(Value::Null, |to| Value::Text(&to.broker)),
             "dlqDeliveryFailureCause" if self.dead().is_some() => {
                 self.derived().failure_cause.as_deref().map_or(Value::Null, Value::Text)
             }

@@ -5,6 +5,7 @@ use crate::admin::{
     Backlog, ConsoleRequest, DeletedRequest, InterestRequest, NetworkRequest, ObjectChange, PolicyRequest,
     Proposal, Request, Resend, SettingsView, StoreKind, TopicRequest, TransactionRequest,
 };
+use crate::link::routing::no_route::WAY_QUEUE;
 use crate::manage::deleted;
 use crate::state::State;
 use postroad_access::Verdict;
@@ -439,7 +440,11 @@ impl Operator<'_> {
     /// A bridge itself may do everything, so its rules need the permissions of its author.
     fn put_bridge(&self, bridge: &BridgeSettings) -> Checked {
         for outlet in bridge.outlets() {
-            self.need_for_all(Receive, &outlet.address, Intent::Get)?;
+            match outlet.served_broker() {
+                // It gets the messages for any queue, as a reader of this internal queue would. The transmission queue may not exist yet.
+                Some(broker) => self.need(Receive, &Subject::Queue(format!("{WAY_QUEUE}{broker}")))?,
+                None => self.need_for_all(Receive, &outlet.address, Intent::Get)?,
+            }
         }
         for rule in &bridge.fetch {
             self.need_for_all(Send, rule.target(), Intent::Put)?;

@@ -221,6 +221,9 @@ impl Broker {
         address: &Address,
         spec: &ConsumerSpec,
     ) -> Result<(StoreKey, Option<Address>, Option<String>), Refusal> {
+        if let Some(xmitq) = self.transmission_queue_of_bridge(conn, address) {
+            return Ok((xmitq, Some(address.clone()), None));
+        }
         if let Some(settings) = self.storage.state.template(address, Intent::Get) {
             return Ok((self.create_from_template(conn, settings).ok_or_else(connection_gone)?, None, None));
         }
@@ -238,6 +241,14 @@ impl Broker {
             abroad::warn_if_closed(&mut self.storage.state, placed.store);
         }
         Ok((placed.store, Some(address.clone()), topics))
+    }
+
+    /// Only a bridge takes from a transmission queue, and only one whose rule serves it.
+    fn transmission_queue_of_bridge(&self, conn: ConnId, address: &Address) -> Option<StoreKey> {
+        let state = &self.storage.state;
+        let bridge = super::bridge_of(&self.clients.conns.get(&conn)?.client)?;
+        let key = *state.queues.get(address.name.as_str())?;
+        state.bridges_serving(key).any(|name| name == bridge).then_some(key)
     }
 
     fn place_of(

@@ -152,6 +152,10 @@ impl State {
         });
         if consumer.is_bridge {
             crate::hooks::mark_topology(self, entry.event(), &mut delivery.annotations);
+            if store.is_transmission() {
+                delivery.annotations.transit =
+                    entry.event().extra.as_ref().and_then(|extra| extra.transit.clone());
+            }
         }
         if consumer.shows_event_id {
             super::start::show_event_id(&mut delivery);

@@ -11,11 +11,12 @@ use crate::manage::{configure, definitions};
 use crate::state::State;
 use crate::store::Store;
 use crate::topic::{echo, retained, settings};
+use crate::view::DESTINATION_BROKER;
 use postroad_model::address::{Address, Kind};
 use postroad_model::definition::{
     BRIDGE_CLIENT, BridgeProtocol, BridgeSettings, FetchPosition, Noun, Outlet, Plain,
 };
-use postroad_model::id::{ObjectKey, WallMs};
+use postroad_model::id::{ObjectKey, StoreKey, WallMs};
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::settings::PublisherDedupe;
 use postroad_record::{MadeBy, Owner, Record};
@@ -145,8 +146,56 @@ fn place_of(state: &State, address: &str, intent: Intent) -> Result<(Address, Pl
     Ok((address, place))
 }
 
+/// Where the messages of a rule with `*@BROKER` wait, and the broker to which they are addressed there.
+struct Served {
+    xmitq: String,
+    broker: String,
+}
+
+fn served_by(state: &State, outlet: &Outlet) -> Result<Option<Served>, Refusal> {
+    let Some(name) = outlet.served_broker() else { return Ok(None) };
+    let ask = Ask {
+        queue: "*",
+        broker: Some(name),
+        kind: Some(Kind::Queue),
+        named_object: false,
+        intent: Intent::Put,
+    };
+    match resolve(state, &ask, &mut ()) {
+        Ok(Place::Away { broker, xmitq, .. }) => Ok(Some(Served { xmitq, broker })),
+        _ => {
+            let text = format!(
+                "no transmission queue leads to '{name}': define the queue '{name}' with transmission = true"
+            );
+            Err(Refusal::new(Code::UnknownBroker, name, text))
+        }
+    }
+}
+
+impl State {
+    /// The bridges with a rule that serves a transmission queue.
+    pub(crate) fn bridges_serving(&self, queue: StoreKey) -> impl Iterator<Item = &str> {
+        let is_served = move |outlet: &Outlet| matches!(served_by(self, outlet), Ok(Some(served)) if self.queues.get(served.xmitq.as_str()) == Some(&queue));
+        let all = self.definitions.range((Noun::Bridge, String::new())..);
+        let bridges =
+            all.map_while(|((_, name), it)| Some((name.as_str(), BridgeSettings::unwrap(&it.definition)?)));
+        bridges.filter(move |(_, bridge)| bridge.outlets().iter().any(is_served)).map(|(name, _)| name)
+    }
+}
+
 /// The consumer of an outlet: that of a queue or a named object, else a durable subscriber.
 fn spec_of(state: &State, outlet: &Outlet) -> Result<ConsumerSpec, Refusal> {
+    if let Some(Served { xmitq, broker }) = served_by(state, outlet)? {
+        // The queue may also hold messages for other brokers. Their names have no quotes.
+        let own = format!("{DESTINATION_BROKER} = '{broker}'");
+        let selector =
+            outlet.selector.as_ref().map_or_else(|| own.clone(), |text| format!("{own} AND ({text})"));
+        let address = Address { name: xmitq, kind: Some(Kind::Queue), ..Address::default() };
+        return Ok(ConsumerSpec {
+            selector: Some(selector),
+            ..ConsumerSpec::new(ConsumerSource::Address(address))
+        });
+    }
     let (address, place) = place_of(state, &outlet.address, Intent::Get)?;
     let subscribes = match place {
         Place::Dynamic(name) => {
@@ -236,6 +285,9 @@ fn store_at<'s>(state: &'s State, place: &Place) -> Option<&'s Store> {
 }
 
 fn backlog_at(state: &State, outlet: &Outlet) -> Option<Backlog> {
+    if let Some(served) = served_by(state, outlet).ok()? {
+        return store_at(state, &Place::Queue(served.xmitq)).map(backlog_in);
+    }
     let (address, place) = place_of(state, &outlet.address, Intent::Get).ok()?;
     let store = store_at(state, &place)?;
     match &address.object {
@@ -247,7 +299,10 @@ fn backlog_at(state: &State, outlet: &Outlet) -> Option<Backlog> {
 /// The part of a bridge's state that the stores know. The server adds that of its connection.
 pub(super) fn view(state: &State, name: &str, settings: &BridgeSettings) -> BridgeView {
     let mut view = BridgeView::default();
-    let targets = settings.send.iter().map(|rule| rule.target().to_owned());
+    let targets = settings.send.iter().map(|rule| match rule.served_broker() {
+        Some(_) => rule.target_for("*"),
+        None => rule.target().to_owned(),
+    });
     let targets = targets.chain(settings.topics_out().map(|topics| topics.remote()));
     for (outlet, to) in settings.outlets().into_iter().zip(targets) {
         let own = subscription(state, name, &outlet).map(|key| backlog_of(state, key));

@@ -156,6 +156,7 @@ impl State {
             topic: extra.and_then(|e| e.topic.clone()),
             sender: event.sender().map(Into::into),
             topology: None,
+            transit: None,
         }
     }
 

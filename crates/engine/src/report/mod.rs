@@ -90,7 +90,8 @@ impl<'a> Reporter<'a> {
     pub(crate) fn left(&mut self, key: StoreKey, ids: &[EventId], why: Removal) {
         let store = &self.broker.storage.state.stores[key];
         let feedback = match why {
-            Removal::Consumed => Feedback::Delivered,
+            // A bridge has only passed the message on.
+            Removal::Consumed if !store.is_transmission() => Feedback::Delivered,
             // The channel of a shared object reports it once for all its readers.
             Removal::Expired
                 if store.backlog_of.is_none() && crate::topic::kept::kept_for(&store.name).is_none() =>

@@ -4,7 +4,7 @@ use super::endpoint::{AMQP, MQTT};
 use super::{Backoff, DestinationKind, Direction, Endpoint, LinkAuth, Noun};
 use crate::address::Address;
 use crate::fields::{Fault, Settings};
-use crate::name::check_object_name;
+use crate::name::{check_broker_name, check_object_name};
 use crate::refusal::{Code, Refusal};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -34,10 +34,10 @@ pub enum BridgeProtocol {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct BridgeRule {
-    /// The address from which messages are taken.
+    /// The address from which messages are taken. *@BROKER: all that wait for that broker in its transmission queue.
     #[schemars(extend("x-is" = "name"))]
     pub from: String,
-    /// The address to which they go. Blank: the same.
+    /// The address to which they go. Blank: the same. With *@BROKER, a * stands for each message's queue.
     #[serde(default)]
     pub to: String,
     /// The kind of the address at the server. A topic is fetched by a durable subscription.
@@ -60,11 +60,27 @@ impl BridgeRule {
         if self.to.is_empty() { &self.from } else { &self.to }
     }
 
+    /// The broker whose messages a rule that sends takes from their transmission queue.
+    #[must_use]
+    pub fn served_broker(&self) -> Option<&str> {
+        served_broker(&self.from)
+    }
+
+    /// The address at the server of such a message for this queue.
+    #[must_use]
+    pub fn target_for(&self, queue: &str) -> String {
+        if self.to.is_empty() { queue.to_owned() } else { self.to.replace('*', queue) }
+    }
+
     /// Its selector, unless that is blank.
     #[must_use]
     pub fn selector(&self) -> Option<&str> {
         self.selector.as_deref().filter(|text| !text.trim().is_empty())
     }
+}
+
+fn served_broker(address: &str) -> Option<&str> {
+    address.strip_prefix("*@").filter(|broker| check_broker_name(broker).is_ok())
 }
 
 /// Topics that cross an MQTT bridge.
@@ -234,6 +250,12 @@ pub struct Outlet {
 }
 
 impl Outlet {
+    /// The broker whose messages it takes from their transmission queue.
+    #[must_use]
+    pub fn served_broker(&self) -> Option<&str> {
+        served_broker(&self.address)
+    }
+
     /// The name depends on no other rule, and not on the target: a corrected target gets the backlog.
     fn new(address: String, selector: Option<&str>) -> Self {
         // FNV-1a. The name is stored, so this never changes.
