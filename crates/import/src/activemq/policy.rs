@@ -77,10 +77,13 @@ const ENTRY: &[Known] = &[
     ),
     (
         &["timeBeforeDispatchStarts", "consumersBeforeDispatchStarts"],
-        Fate::Missing,
-        "set consumers_before_dispatch and delay_before_dispatch of the queue",
+        Fate::Needless,
+        "it counts for queues only",
     ),
 ];
+
+/// The highest `consumers_before_dispatch`.
+const MOST_AWAITED: u32 = 1_000;
 
 /// Dispatch policies that neither prefer nor skip a consumer.
 const PLAIN_DISPATCH: [&str; 3] =
@@ -201,6 +204,27 @@ impl Importer<'_> {
         if let Some(on) = self.reading.flag(entry, "prioritizedMessages") {
             settings.max_priority = if on { 9 } else { 0 };
             self.reading.attribute(entry, "prioritizedMessages", Fate::Taken, "max_priority");
+        }
+        self.first_dispatch(entry, settings);
+    }
+
+    /// ActiveMQ waits a second for the consumers unless it is given a time, and the whole time unless it is given their number.
+    fn first_dispatch(&mut self, entry: Element<'_>, settings: &mut QueueSettings) {
+        let (consumers, time) = ("consumersBeforeDispatchStarts", "timeBeforeDispatchStarts");
+        let count = self.reading.number(entry, consumers, 0..=MOST_AWAITED);
+        let delay = self.reading.number(entry, time, 0..=u64::from(u32::MAX));
+        (settings.consumers_before_dispatch, settings.delay_before_dispatch) =
+            match (count.unwrap_or(0), delay.unwrap_or(0)) {
+                (0, 0) => (0, 0),
+                (0, delay) => (MOST_AWAITED, delay),
+                (count, 0) => (count, 1_000),
+                both => both,
+            };
+        if count.is_some() {
+            self.reading.attribute(entry, consumers, Fate::Taken, "consumers_before_dispatch");
+        }
+        if delay.is_some() {
+            self.reading.attribute(entry, time, Fate::Taken, "delay_before_dispatch");
         }
     }
 
