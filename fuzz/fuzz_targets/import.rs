@@ -1,12 +1,12 @@
-//! Any text as a configuration of ActiveMQ or IBM MQ: a configuration that a broker takes, or a reason in a line of the text.
+//! Any text as a configuration of ActiveMQ, IBM MQ or Universal Messaging: a configuration that a broker takes, or a reason in a line of the text.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use postroad_import::{Options, activemq, mqsc};
+use postroad_import::{Options, activemq, mqsc, um};
 
 fuzz_target!(|text: &str| {
     let lines = text.split('\n').count();
-    for import in [activemq, mqsc] {
+    for import in [activemq, mqsc, um] {
         match import(text, &Options::default()) {
             Ok(imported) => {
                 let (config, report) = postroad_config::parse(

@@ -2,7 +2,8 @@
 
 import pytest
 
-from harness import Broker, Refused, proves
+from harness import Broker, Refused, eventually, proves
+from harness.imports import PASSWORD, connect, import_into, start_all
 
 MQSC = """
 DEFINE QLOCAL(SHOP.ORDERS)
@@ -75,3 +76,62 @@ def test_authorization_entries_of_activemq(imported):
     assert rights == ["send receive", "send", "", "send receive", "receive"]
     broker.connect(user="jo", password="jo").sender("SHOP.NEW").send("made by first use")
     proves("IMP-7")
+
+
+def test_the_identities_of_channels_get_their_authority_records_and_no_more(make_broker):
+    hub, spoke = make_broker(name="HUB", start=False), make_broker(name="SPOKE", start=False)
+    import_into(hub, "mqsc", """
+DEFINE QLOCAL(IN)
+DEFINE QLOCAL(SECRET)
+DEFINE QMODEL(SYSTEM.DEFAULT.MODEL.QUEUE) DEFTYPE(TEMPDYN) REPLACE
+DEFINE CHANNEL(APP) CHLTYPE(SVRCONN) MCAUSER('app')
+DEFINE CHANNEL(SPOKE.HUB) CHLTYPE(RCVR) MCAUSER('partner')
+SET AUTHREC PROFILE(IN) OBJTYPE(QUEUE) PRINCIPAL('app') AUTHADD(GET)
+SET AUTHREC PROFILE(SYSTEM.DEFAULT.MODEL.QUEUE) OBJTYPE(QUEUE) PRINCIPAL('app') AUTHADD(GET)
+SET AUTHREC PROFILE(IN) OBJTYPE(QUEUE) PRINCIPAL('partner') AUTHADD(PUT)
+SET AUTHREC PROFILE(SECRET) OBJTYPE(QUEUE) PRINCIPAL('jo') AUTHADD(GET)
+""")
+    import_into(spoke, "mqsc", f"DEFINE QLOCAL(HUB) USAGE(XMITQ)\nDEFINE CHANNEL(SPOKE.HUB) CHLTYPE(SDR) CONNAME('127.0.0.1({hub.amqp_port})') XMITQ(HUB)")
+    start_all([hub, spoke])
+    eventually(lambda: "postroad" in spoke.api.must("GET", "links", "SPOKE.HUB")["reason"])
+    spoke.config.write_text(spoke.config.read_text().replace('user = "postroad"', 'user = "link-partner"'))
+    spoke.api.must("POST", "config", "reload")
+    for queue in ("SECRET", "IN"):
+        connect(spoke).sender(f"{queue}@HUB").send(queue)
+    app = connect(hub, "app")
+    assert app.receiver("IN").accept(1) == ["IN"]
+    assert hub.depths("queue:SECRET", "queue:DLQ") == [0, 1]
+    assert app.receiver("SYSTEM.DEFAULT.MODEL.QUEUE").address.startswith("$tmp.")
+    # No channel let jo in under that name.
+    hub.api.must("PUT", "users", "jo", body={"password": PASSWORD, "groups": []})
+    for refused in (lambda: app.receiver("SECRET"), lambda: app.sender("IN"), lambda: connect(hub, "jo")):
+        with pytest.raises(Refused):
+            refused()
+    proves("IMP-13")
+
+
+def test_the_acls_of_a_realm(make_broker):
+    def store(kind, name, *entries):
+        acl = "".join(f"<{kind}ACLEntry {entry}/>" for entry in entries)
+        return f'<{kind}Entry><ChannelAttributesEntry name="{name}"/><{kind}PermissionSet>{acl}</{kind}PermissionSet></{kind}Entry>'
+
+    everybody, jo = 'name="*" host="*"', 'name="jo" host="*"'
+    channels = [
+        store("Channel", "/open", f'{everybody} publish="true" subscribe="true"'),
+        store("Channel", "/open/inner", f'{everybody} subscribe="true"'),
+        store("Channel", "/narrowed", f'{everybody} publish="true" subscribe="true"', f'{jo} subscribe="true"'),
+        store("Channel", "/host", 'name="jo" host="10.0.0.1" fullControl="true"'),
+    ]
+    queues = [store("Queue", "/jobs", f'{jo} push="true"'), store("Queue", "/own", f'{jo} fullControl="true"')]
+    broker = make_broker(start=False)
+    import_into(broker, "um", f"""<NirvanaRealm name="A"><ChannelSet>{"".join(channels)}</ChannelSet><QueueSet>{"".join(queues)}</QueueSet>
+      <RealmPermissionSet><RealmACLEntry {jo} connectToRealm="true"/></RealmPermissionSet></NirvanaRealm>""")
+    broker.start()
+    for user in ("jo", "al"):
+        broker.api.must("PUT", "users", user, body={"password": PASSWORD, "groups": []})
+    rights = rights_of_jo(broker, "open", "open/inner", "narrowed", "host", "jobs", "own")
+    assert rights == ["send receive", "receive", "receive", "", "send", "send receive manage"]
+    connect(broker, "jo").sender("jobs").send("job")
+    with pytest.raises(Refused):
+        connect(broker, "al")
+    proves("IMP-14")

@@ -76,6 +76,32 @@ impl Account {
         self.entries.iter().filter(move |entry| entry.fate == fate)
     }
 
+    /// The entries as text, with one line for those that say the same about elements of one kind. It names the line of each
+    /// entry that needs a person.
+    #[must_use]
+    pub fn grouped(&self) -> Vec<String> {
+        let mut groups: BTreeMap<_, Vec<&Entry>> = BTreeMap::new();
+        for entry in &self.entries {
+            let kind = entry.subject.split(' ').next();
+            let attribute = entry.parts.split('=').next();
+            groups.entry((kind, attribute, entry.fate, &entry.note)).or_default().push(entry);
+        }
+        let mut groups: Vec<Vec<&Entry>> = groups.into_values().collect();
+        groups.sort_by_key(|group| group.first().map(|entry| entry.line));
+        let line = |group: &Vec<&Entry>| {
+            let (first, others) = group.split_first()?;
+            let lines: Vec<String> = others.iter().map(|entry| entry.line.to_string()).collect();
+            Some(match first.fate {
+                _ if others.is_empty() => first.to_string(),
+                Fate::Taken | Fate::Needless => format!("{first} (and {} more)", others.len()),
+                Fate::Changed | Fate::Missing => {
+                    format!("{first} (and {} more: line {})", others.len(), lines.join(", "))
+                }
+            })
+        };
+        groups.iter().filter_map(line).collect()
+    }
+
     /// `12 taken over, 2 changed, 1 no counterpart, 5 not needed`.
     #[must_use]
     pub fn summary(&self) -> String {

@@ -192,6 +192,13 @@ impl Document {
         defined.map(drop).map_err(|refusal| refusal.message)
     }
 
+    /// Allows or denies the right to connect.
+    pub(crate) fn connect(&mut self, who: &str, is_allowed: bool) {
+        let name = format!("imported-{}", self.count(Head::Authority) + 1);
+        let entry = self.add(Head::Authority).set("name", name).set("who", who);
+        entry.set(if is_allowed { "allow" } else { "deny" }, vec!["connect"]);
+    }
+
     /// Joins a channel to a queue or channel.
     ///
     /// # Errors

@@ -1,7 +1,7 @@
 //! Configurations of other brokers as configurations of Postroad, with an account of every part.
 //!
 //! **What it is.** [`activemq`] reads the XML of ActiveMQ Classic, [`mqsc`] a script of IBM MQ, such as `dmpmqcfg` writes, [`um`] the
-//! exported channels of an Universal Messaging realm. Each returns an [`Imported`]: the text of a configuration file, and an [`Account`] with an entry for every attribute, element and command
+//! export of a Universal Messaging realm. Each returns an [`Imported`]: the text of a configuration file, and an [`Account`] with an entry for every attribute, element and command
 //! of the source. Nothing vanishes silently: an entry says what a part became, or why it has no counterpart.
 //!
 //! **How to use it.**
@@ -50,6 +50,8 @@ pub struct Imported {
     pub config: String,
     /// The fate of each part of the source.
     pub account: Account,
+    /// The text of a `jndi.properties` for Qpid JMS, if the source has JNDI names.
+    pub jndi: Option<String>,
 }
 
 /// Why a source can't be read.

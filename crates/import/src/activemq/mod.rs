@@ -84,7 +84,7 @@ pub(super) fn import(text: &str, options: &Options) -> Result<Imported, Fault> {
     importer.document(root, options)?;
     let Importer { reading, out, .. } = importer;
     let account = reading.finish(root);
-    Ok(Imported { config: out.text("a configuration of ActiveMQ", &account), account })
+    Ok(Imported { config: out.text("a configuration of ActiveMQ", &account), account, jndi: None })
 }
 
 /// The definitions that were read so far.

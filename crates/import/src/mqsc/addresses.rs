@@ -1,10 +1,11 @@
-//! The address rules of `SET CHLAUTH` as `allow_from` and `deny_from` of listeners (IMP-12).
+//! The rules of `SET CHLAUTH`: their addresses as `allow_from` and `deny_from` of listeners (IMP-12), and the identities that they assign.
 //!
 //! IBM MQ decides for each channel, and a client here names none. So a listener admits an address if one of its channels did.
 
 use super::objects::whole;
 use super::rights::items;
 use super::script::Command;
+use super::users::{CERTIFICATE_USER, common_name};
 use crate::Fate;
 use crate::account::Accountant;
 use crate::document::Table;
@@ -19,6 +20,69 @@ struct Profile {
     by_address: BTreeMap<IpNet, bool>,
     /// Networks from which some user, certificate or queue manager may. Such a rule goes first.
     by_name: BTreeSet<IpNet>,
+    /// All rules but those that block addresses or users.
+    mappings: Vec<Mapping>,
+    /// `BLOCKUSER`.
+    blocked_users: BTreeSet<String>,
+}
+
+/// A rule that assigns an identity, or refuses the connection.
+struct Mapping {
+    /// `TYPE`.
+    kind: String,
+    /// The user, distinguished name or queue manager.
+    name: String,
+    /// It holds for every address.
+    is_everywhere: bool,
+    /// It also checks the issuer of the certificate.
+    has_issuer: bool,
+    /// `None`: `USERSRC(NOACCESS)`.
+    source: Option<Source>,
+}
+
+/// `USERSRC`: where the identity of a connection comes from.
+#[derive(Clone, Debug)]
+pub(super) enum Source {
+    Channel,
+    Map(String),
+}
+
+/// What a connection says about itself.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Claim<'a> {
+    /// A user name. A blank one stands for all that no rule names.
+    User(&'a str),
+    /// The common name of a certificate.
+    Certificate(&'a str),
+    /// Whatever some rule admits, except by a certificate of a client.
+    Any,
+}
+
+impl Mapping {
+    fn of(command: &Command, name: &str) -> Self {
+        let source = match (command.value("USERSRC"), command.value("MCAUSER").trim()) {
+            ("NOACCESS", _) => None,
+            ("CHANNEL", _) | (_, "") => Some(Source::Channel),
+            (_, user) => Some(Source::Map(user.to_owned())),
+        };
+        Self {
+            kind: command.value("TYPE").to_owned(),
+            name: name.to_owned(),
+            is_everywhere: matches!(command.value("ADDRESS").trim(), "" | "*"),
+            has_issuer: !command.value("SSLCERTI").trim().is_empty(),
+            source,
+        }
+    }
+
+    fn names(&self, claim: Claim<'_>) -> bool {
+        match (self.kind.as_str(), claim) {
+            ("USERMAP", Claim::User(user)) => self.name == user,
+            ("SSLPEERMAP", Claim::Certificate(name)) => {
+                common_name(&self.name).is_some_and(|it| it.0 == name)
+            }
+            _ => false,
+        }
+    }
 }
 
 /// The rules that are in force at the end of a script.
@@ -47,6 +111,7 @@ impl Rules {
             let (fate, note) = match (kind, action) {
                 _ if !are_enabled => (Fate::Needless, "the queue manager has CHLAUTH(DISABLED)"),
                 ("BLOCKADDR", _) => rules.block(command),
+                ("BLOCKUSER", _) => rules.block_users(command),
                 ("ADDRESSMAP" | "USERMAP" | "SSLPEERMAP" | "QMGRMAP", "REMOVE" | "REMOVEALL") => {
                     kept.retain(|it, _| *it != key && (action == "REMOVE" || it[..2] != key[..2]));
                     (Fate::Taken, "the rule is left out")
@@ -59,12 +124,13 @@ impl Rules {
                         (Fate::Needless, "without ACTION(REPLACE) the earlier rule counts")
                     }
                 }
-                _ => (Fate::Missing, NAMES),
+                _ => (Fate::Missing, "the importer does not know this type of rule"),
             };
             whole(accountant, command, fate, note);
         }
-        for ([profile, kind, _, address], command) in kept.into_iter().filter(|(_, it)| !only_warns(it)) {
+        for ([profile, kind, name, address], command) in kept.into_iter().filter(|(_, it)| !only_warns(it)) {
             let (profile, admits) = (rules.profiles.entry(profile.to_owned()).or_default(), admits(command));
+            profile.mappings.push(Mapping::of(command, name));
             for net in networks(address).unwrap_or_default() {
                 if kind == "ADDRESSMAP" {
                     *profile.by_address.entry(net).or_insert(admits) &= admits;
@@ -93,6 +159,93 @@ impl Rules {
             };
         }
         if lists.contains(&None) { (Fate::Missing, UNREAD) } else { (Fate::Taken, "deny_from") }
+    }
+
+    fn block_users(&mut self, command: &Command) -> (Fate, &'static str) {
+        let blocked =
+            &mut self.profiles.entry(command.value("CHLAUTH").to_owned()).or_default().blocked_users;
+        let action = command.value("ACTION");
+        if matches!(action, "REPLACE" | "REMOVEALL") {
+            blocked.clear();
+        }
+        if command.value("WARN") == "YES" {
+            return (Fate::Needless, WARNS);
+        }
+        for user in items(command.value("USERLIST")) {
+            if action == "REMOVE" {
+                blocked.remove(user)
+            } else {
+                blocked.insert(user.to_owned())
+            };
+        }
+        (
+            Fate::Changed,
+            "a user is denied 'connect' unless another channel admitted it. No imported user is privileged",
+        )
+    }
+
+    /// Whether a channel refuses a user. The list of the most specific profile counts.
+    pub(super) fn blocks(&self, channel: &str, user: &str) -> bool {
+        let mut lists = self.profiles_of(channel).into_iter().map(|name| &self.profiles[name].blocked_users);
+        let is_listed =
+            |list: &BTreeSet<String>| list.contains(user) || (user == "mqm" && list.contains("*MQADMIN"));
+        lists.find(|list| !list.is_empty()).is_some_and(is_listed)
+    }
+
+    /// The sources of the identities that a channel may give to a claim; none if it refuses it.
+    ///
+    /// A login is not tied to an address here. So a rule that admits a name only from some addresses admits nobody, and one that
+    /// refuses it from some refuses it from all.
+    pub(super) fn sources(&self, channel: &str, claim: Claim<'_>) -> Vec<Source> {
+        let mut sources = Vec::new();
+        for mappings in self.profiles_of(channel).into_iter().map(|name| &self.profiles[name].mappings) {
+            let named: Vec<&Mapping> = mappings.iter().filter(|rule| rule.names(claim)).collect();
+            if named.iter().any(|rule| rule.source.is_none()) {
+                return sources;
+            } else if let Some(rule) = named.iter().find(|rule| rule.is_everywhere) {
+                return sources.into_iter().chain(rule.source.clone()).collect();
+            }
+            let is_pattern = |rule: &Mapping| rule.kind == "SSLPEERMAP" && common_name(&rule.name).is_none();
+            match claim {
+                // The pattern may match the rest of the certificate's name.
+                Claim::Certificate(_) if mappings.iter().any(is_pattern) => return sources,
+                Claim::Any => {
+                    let by_name =
+                        mappings.iter().filter(|rule| matches!(rule.kind.as_str(), "USERMAP" | "QMGRMAP"));
+                    sources.extend(by_name.filter_map(|rule| rule.source.clone()));
+                }
+                _ => {}
+            }
+            let mut by_address = mappings.iter().filter(|rule| rule.kind == "ADDRESSMAP");
+            sources.extend(by_address.clone().filter_map(|rule| rule.source.clone()));
+            if by_address.any(|rule| rule.is_everywhere) {
+                return sources;
+            }
+        }
+        sources.push(Source::Channel);
+        sources
+    }
+
+    fn mappings<'r>(&'r self, kind: &'r str) -> impl Iterator<Item = &'r Mapping> {
+        self.profiles.values().flat_map(|profile| &profile.mappings).filter(move |rule| rule.kind == kind)
+    }
+
+    /// The users that some rule maps or blocks.
+    pub(super) fn named_users(&self) -> BTreeSet<&str> {
+        let blocked = self.profiles.values().flat_map(|profile| &profile.blocked_users);
+        let names = self.mappings("USERMAP").map(|rule| &rule.name).chain(blocked);
+        names.map(String::as_str).filter(|name| !name.is_empty() && !name.starts_with('*')).collect()
+    }
+
+    /// The distinguished names that some rule maps.
+    pub(super) fn named_peers(&self) -> Vec<&str> {
+        self.mappings("SSLPEERMAP").map(|rule| rule.name.as_str()).collect()
+    }
+
+    /// Whether no rule checks more of the certificates with this common name.
+    pub(super) fn needs_only_common_name(&self, name: &str) -> bool {
+        let mut rules = self.mappings("SSLPEERMAP").filter(|rule| rule.names(Claim::Certificate(name)));
+        rules.all(|rule| !rule.has_issuer && common_name(&rule.name) == Some((name, true)))
     }
 
     /// Writes the rules for a listener with these channels. `BLOCKADDR` holds at those of the queue manager.
@@ -146,7 +299,6 @@ impl Rules {
     }
 }
 
-const NAMES: &str = "everybody logs in as a [[user]], by password or certificate, and has that user's rights";
 const WARNS: &str = "with WARN(YES) it keeps nobody out";
 const UNREAD: &str = "only IP addresses, with * or a range at their end, are imported: write allow_from or deny_from at the listener";
 
@@ -170,7 +322,37 @@ fn fate_of(command: &Command) -> (Fate, &'static str) {
              if one channel was open to all. A connection has the rights of its login",
         )
     } else {
-        (Fate::Missing, NAMES)
+        fate_of_named(command)
+    }
+}
+
+/// The fate of a rule for a user, a certificate or a queue manager.
+fn fate_of_named(command: &Command) -> (Fate, &'static str) {
+    let is_everywhere = matches!(command.value("ADDRESS").trim(), "" | "*");
+    match (command.value("TYPE"), admits(command)) {
+        ("QMGRMAP", true) => (
+            Fate::Changed,
+            "the neighbour logs in as the [[user]] link-NAME of its MCAUSER, if it has one: give that password to no other broker",
+        ),
+        ("QMGRMAP", false) => (
+            Fate::Changed,
+            "give this broker no password, and list the others in brokers of the links' [[user]]",
+        ),
+        (_, false) => {
+            (Fate::Changed, "it can't connect from any address, unless another channel admitted it")
+        }
+        _ if !is_everywhere => {
+            (Fate::Missing, "a login can't be tied to an address, so this rule admits nobody")
+        }
+        ("USERMAP", true) => (
+            Fate::Changed,
+            "the client logs in as the [[user]] of the identity that it was given: add its groups",
+        ),
+        _ if common_name(command.value("SSLPEER")).is_some() => (Fate::Changed, CERTIFICATE_USER),
+        _ => (
+            Fate::Missing,
+            "it names no single common name: define a [[user]] with certificate = true for each client",
+        ),
     }
 }
 

@@ -2,10 +2,13 @@
 
 use super::manager::{PASSWORD_FILE, USER};
 use super::objects::Object;
+use super::users::CLIENT_CA;
 use super::{Importer, keywords};
 use crate::Fate;
 use crate::document::{CERTIFICATE, DISABLED_FOR_TLS, Head};
-use postroad_model::definition::{DestinationPattern, Direction, Initiate, LinkAuth, LinkSettings};
+use postroad_model::definition::{
+    DestinationPattern, Direction, Initiate, LinkAuth, LinkRights, LinkSettings,
+};
 use postroad_model::name::check_broker_name;
 
 /// IBM MQ's limit for the name of a channel. One that is so long may have been cut.
@@ -82,6 +85,7 @@ impl Importer {
     /// A channel that is called at the listeners of the queue manager.
     fn called(&mut self, object: &mut Object) {
         self.is_reachable = true;
+        self.inbound(object);
         let note = "the listener has TLS only if all channels that are called have SSLCIPH; else add one with tls = true";
         let tls = self.tls(object, note);
         self.called_with_tls.insert(tls);
@@ -93,9 +97,20 @@ impl Importer {
         let tls = self.value(object, "SSLCIPH", Fate::Changed, note).is_some();
         // Without SSLCAUTH, IBM MQ demands a certificate.
         if tls && object.text("SSLCAUTH") != "OPTIONAL" {
-            let note = "a listener does not demand certificates: name their authority in [tls] client_ca, and give users no password";
-            self.subject(object, Fate::Missing, note);
-            self.value(object, "SSLCAUTH", Fate::Missing, note);
+            let (fate, note) = match object.text("CHLTYPE") {
+                "SVRCONN" | "AMQP" | "MQTT" => (
+                    Fate::Changed,
+                    format!(
+                        "clients log in by certificate: put their CA into {CLIENT_CA}, and give their users no password"
+                    ),
+                ),
+                _ => (
+                    Fate::Missing,
+                    "the neighbour logs in with a password: see certificate in auth of a link".to_owned(),
+                ),
+            };
+            self.subject(object, fate, &note);
+            self.value(object, "SSLCAUTH", fate, &note);
         }
         self.value(object, "SSLCAUTH", Fate::Needless, "");
         tls
@@ -106,6 +121,7 @@ impl Importer {
         let Some(address) = self.address(&mut object, "LOCLADDR", usual) else {
             return self.whole(object, Fate::Missing, "the port has another listener");
         };
+        self.inbound(&mut object);
         let tls = self.tls(&mut object, &format!("tls = true, with the ciphers of Postroad: {CERTIFICATE}"));
         let description = self.description(&mut object);
         let listener = self.out.listener(protocol, &address, tls).comment(&description);
@@ -148,6 +164,14 @@ impl Importer {
                 password_file: Some(PASSWORD_FILE.into()),
                 ..LinkAuth::default()
             });
+        }
+        if initiate == Initiate::Always
+            && direction == Direction::In
+            && !matches!(object.text("MCAUSER").trim(), "" | "mqm")
+        {
+            link.rights = LinkRights::Granted;
+            let note = "rights = \"granted\": the neighbour may send only where an [[authority]] allows it to user:BROKER";
+            self.value(&mut object, "MCAUSER", Fate::Changed, note);
         }
         let queue = self.value(&mut object, "XMITQ", Fate::Taken, "xmitq");
         link.xmitq.extend(queue);

@@ -29,6 +29,14 @@ pub(super) fn in_use(objects: &[Object]) -> Option<String> {
     (directory.text("AUTHTYPE") == "IDPWLDAP" && is_complete).then(|| name.to_owned())
 }
 
+/// Whether a connection gets the identity of the user whose password was checked.
+pub(super) fn adopts_login(objects: &[Object]) -> bool {
+    let name = objects.iter().find(|object| object.kind == "QMGR").map(|manager| manager.text("CONNAUTH"));
+    objects
+        .iter()
+        .any(|it| it.kind == "AUTHINFO" && Some(it.name.as_str()) == name && it.text("ADOPTCTX") == "YES")
+}
+
 /// A search filter for entries of a class, if one is named, whose attribute has a value.
 fn filter(class: Option<String>, attribute: &str, value: &str) -> String {
     match class {

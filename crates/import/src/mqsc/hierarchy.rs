@@ -29,7 +29,7 @@ impl Hierarchy {
         Self { transmission_queues: peers.map(transmission_queue).collect() }
     }
 
-    pub(super) fn is_member(&self) -> bool {
+    fn is_member(&self) -> bool {
         !self.transmission_queues.is_empty()
     }
 

@@ -177,7 +177,6 @@ pub(super) const CHANNEL: &[Known] = &[
 
 /// Those of channels for clients that keep somebody out, or give rights.
 pub(super) const CLIENTS: &[Known] = &[
-    (&["MCAUSER"], &[], Fate::Missing, "a connection has the rights of the user who logs in"),
     (
         &["SSLPEER"],
         &[],

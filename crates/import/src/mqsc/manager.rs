@@ -115,15 +115,21 @@ impl Importer {
             }
         }
         self.out.http_listener();
+        self.client_users();
+        let has_link_users = self.link_users();
         let user = self.out.add(Head::User);
         user.comment(
             "The user of the links of all imported brokers. It names no groups, so it is an administrator.",
         );
         user.comment("IBM MQ asks the system for its users. Give each of yours its groups: else no authority entry limits it.");
         user.comment(&format!("Write one password into {PASSWORD_FILE} at each of them."));
-        user.set("name", USER)
-            .set("password_file", PASSWORD_FILE)
-            .set("link", true)
-            .set("brokers", vec!["*"]);
+        user.set("name", USER).set("password_file", PASSWORD_FILE);
+        if has_link_users {
+            user.comment(
+                "Channels had an MCAUSER, so neighbours log in here as the users link-NAME instead.",
+            );
+        } else {
+            user.set("link", true).set("brokers", vec!["*"]);
+        }
     }
 }

@@ -12,6 +12,7 @@ mod rights;
 mod script;
 mod topics;
 mod triggers;
+mod users;
 
 use crate::account::{Accountant, Subject};
 use crate::document::{Document, Head};
@@ -46,6 +47,9 @@ const OTHERS: &[(&str, Fate, &str)] = &[
 
 /// The list of the queues that are streams.
 const STREAMS: &str = "SYSTEM.QPUBSUB.QUEUE.NAMELIST";
+
+/// The model queue that applications open for their replies.
+const DEFAULT_MODEL: &str = "SYSTEM.DEFAULT.MODEL.QUEUE";
 
 /// Imports the text.
 pub(super) fn import(text: &str, options: &Options) -> Result<Imported, Fault> {
@@ -99,10 +103,11 @@ pub(super) fn import(text: &str, options: &Options) -> Result<Imported, Fault> {
     let hierarchy = hierarchy::Hierarchy::read(&objects, &options.children);
     let directory = directory::in_use(&objects);
     let mut importer = Importer { accountant, started, rules, hierarchy, directory, ..Importer::default() };
+    importer.users.adopts_login = directory::adopts_login(&objects);
     importer.objects(objects, name.as_deref());
     importer.rights(&records);
     let account = importer.accountant.finish();
-    Ok(Imported { config: importer.out.text("a script of IBM MQ", &account), account })
+    Ok(Imported { config: importer.out.text("a script of IBM MQ", &account), account, jndi: None })
 }
 
 /// The objects that were read so far.
@@ -112,9 +117,10 @@ struct Importer {
     out: Document,
     /// Kinds of the queues and queue-like objects by name.
     queues: BTreeMap<String, &'static str>,
+    /// `PUT` or `GET`, with a queue on which that is disabled. An alias has its own permissions, so it must be closed too.
+    disabled: BTreeSet<(&'static str, String)>,
     /// Topic strings of the topic objects.
     topics: BTreeMap<String, String>,
-    channels: BTreeSet<String>,
     /// The topic objects and streams that were defined.
     topic_objects: BTreeSet<String>,
     /// The aliases whose target is a topic.
@@ -143,6 +149,7 @@ struct Importer {
     called: Vec<String>,
     rules: addresses::Rules,
     triggers: triggers::Triggers,
+    users: users::Users,
     /// The channels and listeners that the script starts (true) or stops.
     started: BTreeMap<(&'static str, String), bool>,
     /// Messages come from other brokers.
@@ -166,23 +173,7 @@ impl Importer {
         }
         self.name(name);
         self.own_name = name.map(str::to_owned);
-        for object in &objects {
-            match object.kind {
-                "QLOCAL" | "QREMOTE" | "QALIAS" | "QMODEL" => {
-                    self.queues.insert(object.name.clone(), object.kind);
-                    if object.text("TARGTYPE") == "TOPIC" {
-                        self.topic_aliases.insert(object.name.clone());
-                    }
-                }
-                "CHANNEL" if object.text("CHLTYPE") == "CLUSRCVR" => {
-                    self.cluster_receivers.push(object.name.clone());
-                }
-                "TOPIC" if object.name != BASE_TOPIC => {
-                    self.topics.insert(object.name.clone(), object.text("TOPICSTR").to_owned());
-                }
-                _ => {}
-            }
-        }
+        self.learn_names(&objects);
         // The broker's limits bound those of its queues, and streams replace queues.
         objects.sort_by_key(|object| (object.kind != "QMGR", object.name != STREAMS, object.has_defaults()));
         self.max_message_size = 100 << 20;
@@ -219,6 +210,30 @@ impl Importer {
         self.renames();
     }
 
+    /// Collects what definitions need to know of objects that may come after them.
+    fn learn_names(&mut self, objects: &[Object]) {
+        for object in objects {
+            match object.kind {
+                "QLOCAL" | "QREMOTE" | "QALIAS" | "QMODEL" => {
+                    self.queues.insert(object.name.clone(), object.kind);
+                    let disabled =
+                        ["PUT", "GET"].into_iter().filter(|keyword| object.text(keyword) == "DISABLED");
+                    self.disabled.extend(disabled.map(|keyword| (keyword, object.name.clone())));
+                    if object.text("TARGTYPE") == "TOPIC" {
+                        self.topic_aliases.insert(object.name.clone());
+                    }
+                }
+                "CHANNEL" if object.text("CHLTYPE") == "CLUSRCVR" => {
+                    self.cluster_receivers.push(object.name.clone());
+                }
+                "TOPIC" if object.name != BASE_TOPIC => {
+                    self.topics.insert(object.name.clone(), object.text("TOPICSTR").to_owned());
+                }
+                _ => {}
+            }
+        }
+    }
+
     /// Whether an object is one of IBM MQ itself that does no work for the user.
     fn is_unused(&self, object: &Object) -> bool {
         let is_started = || self.started.get(&(object.kind, object.name.clone())) == Some(&true);
@@ -238,6 +253,7 @@ impl Importer {
                 let restricts = |keyword| matches!(object.text(keyword), "DISABLED" | "QMGR");
                 object.name == BASE_TOPIC && ["PUB", "SUB", "PUBSCOPE", "SUBSCOPE"].into_iter().any(restricts)
             }
+            "QMODEL" => object.name == DEFAULT_MODEL,
             "AUTHINFO" => self.directory.as_ref() == Some(&object.name),
             "QLOCAL" => self.triggers.writes_to(&object.name),
             _ => false,

@@ -188,13 +188,9 @@ impl Importer {
         let mut alias = AliasSettings::default();
         if object.text("TARGTYPE") == "TOPIC" {
             alias.kind = DestinationKind::Topic;
-            match self.channel_for_alias(object.text("TARGET")) {
-                Ok(channel) => alias.target = channel,
+            match self.target_for_alias(object.text("TARGET")) {
+                Ok(target) => alias.target = target,
                 Err(why) => return self.whole(object, Fate::Missing, &why),
-            }
-            if self.hierarchy.is_member() {
-                let note = "a [[channel]]: JMS subscribers of exactly its topic get no publications of other brokers";
-                self.value(&mut object, "TARGET", Fate::Changed, note);
             }
         } else {
             object.text("TARGET").clone_into(&mut alias.target);
@@ -202,7 +198,8 @@ impl Importer {
         self.value(&mut object, "TARGET", Fate::Taken, "target");
         self.value(&mut object, "TARGTYPE", Fate::Taken, "kind");
         for (keyword, switch) in [("PUT", &mut alias.put), ("GET", &mut alias.get)] {
-            *switch = object.text(keyword) != "DISABLED";
+            *switch = object.text(keyword) != "DISABLED"
+                && !self.disabled.contains(&(keyword, alias.target.clone()));
         }
         self.value(&mut object, "PUT", Fate::Taken, "put");
         self.value(&mut object, "GET", Fate::Taken, "get");

@@ -125,8 +125,15 @@ impl Importer {
                 places.insert(place, (rights.clone(), command));
             }
         }
-        for ((who, is_topic), places) in people {
-            for (place, (allow, command)) in &places {
+        let holders = |who: &String| match who.strip_prefix("user:") {
+            Some(principal) => self.users.holders(principal, self.directory.is_some()),
+            None => vec![who.clone()],
+        };
+        let people = people.iter().flat_map(|((who, is_topic), places)| {
+            holders(who).into_iter().map(move |holder| (holder, *is_topic, places))
+        });
+        for (who, is_topic, places) in people.collect::<Vec<_>>() {
+            for (place, (allow, command)) in places {
                 let ends = place.match_indices('.').map(|(at, _)| at + 1).chain([0]);
                 let above: Vec<_> =
                     ends.filter_map(|end| places.get(&format!("{}>", &place[..end]))).collect();
@@ -160,13 +167,12 @@ impl Importer {
             ("mqm", _) | (_, "mqm") => return (Fate::Needless, "administrators are the group 'admin'"),
             ("", "") => return (Fate::Missing, "it names neither PRINCIPAL nor GROUP"),
             ("", group) => format!("group:{}", group_name(group)),
-            (user, _) if self.directory.is_some() => format!("user:ldap:{user}"),
             (user, _) => format!("user:{user}"),
         };
         let is_topic = kind == "TOPIC";
         if kind == "QMGR" {
             return (Fate::Changed, "every user may connect; put administrators into the group 'admin'");
-        } else if name.starts_with("SYSTEM.") && name != BASE_TOPIC {
+        } else if name.starts_with("SYSTEM.") && name != BASE_TOPIC && !self.queues.contains_key(name) {
             return (Fate::Needless, "an object of IBM MQ itself");
         } else if !(is_topic || kind == "QUEUE") || name.starts_with('@') {
             return (

@@ -7,8 +7,7 @@ use crate::Fate;
 use crate::document::Head;
 use postroad_model::address::Address;
 use postroad_model::definition::{Reach, StreamSettings, SubscriptionSettings, Switch, TopicSettings};
-use postroad_model::name::{check_broker_name, check_channel_name, check_queue_name, normalise_channel_name};
-use postroad_model::settings::{ChannelSettings, Retention};
+use postroad_model::name::{check_broker_name, check_queue_name};
 use postroad_selector::Selector;
 
 impl Importer {
@@ -93,18 +92,12 @@ impl Importer {
         Ok(())
     }
 
-    /// Defines the channel through which an alias publishes to a topic object, and returns its name.
-    pub(super) fn channel_for_alias(&mut self, object: &str) -> Result<String, String> {
-        let topic = self.topics.get(object).ok_or("the script does not define its topic")?.clone();
-        if normalise_channel_name(&topic) != topic || check_channel_name(&topic).is_err() {
-            return Err(format!("no alias can lead to this topic string: send to topic-object://{object}"));
+    /// The target of an alias that publishes to a topic object.
+    pub(super) fn target_for_alias(&self, object: &str) -> Result<String, String> {
+        match self.topics.get(object) {
+            Some(topic) if !topic.is_empty() => Ok(format!("topic-object://{}", object.replace('/', "%2F"))),
+            _ => Err("the script does not define its topic".to_owned()),
         }
-        if self.channels.insert(topic.clone()) {
-            let settings = ChannelSettings { retention: Retention::Interest, ..ChannelSettings::default() };
-            let table = self.out.define(Head::Channel, &topic, &settings, &ChannelSettings::default());
-            table.map_err(|refusal| refusal.message)?.comment("The topic of an alias.");
-        }
-        Ok(topic)
     }
 
     pub(super) fn subscription(&mut self, mut object: Object) {

@@ -533,3 +533,25 @@ fn thousands_of_queues_keep_their_rights_and_policies() {
     let imported = broker(&format!("{entries}<destinations>{queues}</destinations>"));
     assert_eq!(imported.config.matches("max_priority = 9").count(), 1_500);
 }
+
+#[test]
+fn the_wait_before_the_first_dispatch_is_kept() {
+    for (attributes, consumers, delay) in [
+        ("consumersBeforeDispatchStarts='3'", 3, "1s"),
+        ("consumersBeforeDispatchStarts='3' timeBeforeDispatchStarts='5000'", 3, "5s"),
+        ("timeBeforeDispatchStarts='5000'", 1_000, "5s"),
+    ] {
+        let imported = broker(&policies(&format!("<policyEntry queue='>' {attributes}/>")));
+        let settings = [
+            format!("+consumers_before_dispatch = {consumers}\n"),
+            format!("+delay_before_dispatch = \"{delay}\""),
+        ];
+        expect(&imported, &[&settings[0], &settings[1]]);
+    }
+}
+
+#[test]
+fn an_alias_does_not_open_a_queue_that_is_disabled() {
+    expect(&script("DEF QA(A) TARGET(Q)\nDEF QL(Q) PUT(DISABLED)"), &["+put = false", "-get = false"]);
+    expect(&script("DEF QA(A) TARGET(Q)\nDEF QL(Q) GET(DISABLED)"), &["+get = false", "-put = false"]);
+}

@@ -4,6 +4,7 @@ mod activemq;
 mod arbitrary;
 mod meaning;
 mod mqsc;
+mod mqsc_users;
 mod um;
 
 use crate::{Fate, Fault, Imported, Options};

@@ -75,3 +75,89 @@ fn durables_and_publish_keys_are_kept() {
     assert!(lost.len() == 2 && lost[0].contains("backlog") && lost[1].contains("that name"), "{lost:#?}");
     assert_eq!(super::entries(&imported, Fate::Changed), [""; 0]);
 }
+
+fn realm(body: &str) -> crate::Imported {
+    um(&format!("<NirvanaRealm name='r'>\n{body}</NirvanaRealm>"), &Options::default()).unwrap()
+}
+
+#[test]
+fn interfaces_become_listeners_that_need_a_login() {
+    let interface = |kind: &str, more: &str| {
+        format!("<Realm{kind}Interface><RealmInterface adapter='0.0.0.0' {more}/></Realm{kind}Interface>\n")
+    };
+    let all = [
+        interface("NHP", "port='9000' autostart='true' backlog='100'"),
+        interface("NSPS", "port='9443'"),
+        interface("NSP", "port='9001' allowclientconnections='false'"),
+        interface("NSP", "port='9000'"),
+    ];
+    let imported = realm(&format!("<RealmInterfaces>{}</RealmInterfaces>", all.concat()));
+    let config = super::checked(&imported);
+    let listeners: Vec<_> = config.listeners.iter().map(|it| (it.port, it.tls)).collect();
+    assert_eq!(listeners, [(9000, false), (9443, true), (8161, false)]);
+    assert_eq!(config.users.len(), 1);
+    assert_eq!(imported.account.of(Fate::Missing).map(|entry| entry.line).collect::<Vec<_>>(), [4, 5]);
+    proves("IMP-14");
+}
+
+#[test]
+fn jndi_names_become_properties_whatever_they_contain() {
+    let event = |(name, kind, address): (&str, &str, &str)| {
+        let properties =
+            [("alias", name), ("alias.stringRefAddr.type", kind), ("alias.stringRefAddr.addr", address)];
+        let properties =
+            properties.map(|(name, value)| format!("<EventProp name='{name}' value='{value}'/>"));
+        format!("<Event><EventPropSet>{}</EventPropSet></Event>\n", properties.concat())
+    };
+    let events = [
+        ("jms/cf", "ConnectionFactory", "nsp://a:9000, nhps://b:9443/"),
+        ("xa", "XAConnectionFactory", "nsp://a:9000"),
+        ("a b=c:d\\e&#10;ü", "Queue", "/shop/jobs"),
+        ("news", "Topic", "old"),
+        ("news", "Topic", "shop/news"),
+        ("bad", "Queue", "q&#10;queue.x=y"),
+    ];
+    let imported = realm(&format!(
+        "<ChannelSet><ChannelEntry><ChannelAttributesEntry name='/naming/defaultContext'/><EventsSet>{}</EventsSet></ChannelEntry></ChannelSet>",
+        events.map(event).concat()
+    ));
+    let expected = [
+        r"queue.a\ b\=c\:d\\e\u000a\u00fc = shop/jobs",
+        "connectionfactory.jms/cf = failover:(amqp://a:9000,amqps://b:9443)",
+        "topic.news = shop/news",
+    ];
+    assert_eq!(imported.jndi.as_deref().unwrap().lines().skip(2).collect::<Vec<_>>(), expected);
+    assert_eq!(imported.account.of(Fate::Missing).map(|entry| entry.line).collect::<Vec<_>>(), [3, 7]);
+    proves("IMP-14");
+}
+
+#[test]
+fn a_join_that_is_not_understood_forwards_nothing() {
+    let joins = "<J from='/a' to='/b' hopCount='3'/>\n<J from='/a' to='/b' hopCount='3'/>\n<J from='/b' to='/a' when='x'/>\n<J from='/a' to='/far'/>\n<J/>";
+    let imported = realm(&format!(
+        "<ChannelSet><ChannelEntry><ChannelAttributesEntry name='/a'/><ChannelJoinSet>{joins}</ChannelJoinSet></ChannelEntry>
+         <ChannelEntry><ChannelAttributesEntry name='/b'/></ChannelEntry></ChannelSet>"
+    ));
+    let expected = "[[join]]\nname = \"a->b\"\ndestination = \"channel://b\"\nmax_hops = 3\nsource = \"a\"\n\n\
+                    [[join]]\nname = \"b->a\"\ndestination = \"channel://a\"\nenabled = false\nsource = \"b\"";
+    assert!(super::tables(&imported).ends_with(expected), "{}", imported.config);
+    assert_eq!(imported.account.of(Fate::Missing).map(|entry| entry.line).collect::<Vec<_>>(), [5, 6]);
+}
+
+#[test]
+fn repeated_entries_share_a_line_that_names_all_lines() {
+    let queue = |number| {
+        format!("<QueueEntry><ChannelAttributesEntry name='q{number}' mergeEngine='true'/></QueueEntry>\n")
+    };
+    let report = |count| {
+        realm(&format!("<QueueSet>{}</QueueSet>", (0..count).map(queue).collect::<String>()))
+            .account
+            .grouped()
+    };
+    assert_eq!(report(3).len(), report(30).len());
+    assert!(
+        report(3).iter().any(|line| line.ends_with("events are not merged (and 2 more: line 3, 4)")),
+        "{:#?}",
+        report(3)
+    );
+}

@@ -36,10 +36,13 @@ enum Source {
         #[arg(long, value_name = "MAKE", value_parser = ["postroad", "activemq"], default_value = "postroad")]
         neighbours: String,
     },
-    /// Read the exported XML of a Universal Messaging realm: its channels, queues and durable subscriptions
+    /// Read the exported XML of a Universal Messaging realm: its stores, durable subscriptions, ACLs, interfaces and JNDI names
     Um {
         #[command(flatten)]
         import: ImportArgs,
+        /// Where to write the realm's JNDI names, as a jndi.properties for Qpid JMS
+        #[arg(long, value_name = "FILE", conflicts_with = "check")]
+        jndi: Option<PathBuf>,
     },
     /// Read a script of IBM MQ, such as dmpmqcfg writes
     Mqsc {
@@ -71,6 +74,12 @@ struct ImportArgs {
     /// Print the account as JSON, for programs
     #[arg(long, requires = "check")]
     json: bool,
+    /// Where to write the JNDI names.
+    #[arg(skip)]
+    jndi: Option<PathBuf>,
+    /// Whether repeated entries of the report share a line.
+    #[arg(skip)]
+    is_grouped: bool,
 }
 
 impl ImportCommand {
@@ -86,9 +95,11 @@ impl ImportCommand {
                 };
                 import.run(options, "ActiveMQ Classic", postroad_import::activemq)
             }
-            Source::Um { import } => {
-                import.run(Options::default(), "Universal Messaging", postroad_import::um)
-            }
+            Source::Um { import, jndi } => ImportArgs { jndi, is_grouped: true, ..import }.run(
+                Options::default(),
+                "Universal Messaging",
+                postroad_import::um,
+            ),
             Source::Mqsc { import, children } => import.run(
                 Options { children, ..Options::default() },
                 "script of IBM MQ",
@@ -111,7 +122,7 @@ impl ImportArgs {
         }
         let options = Options { broker_name: self.name, ..options };
         let text = read(&self.file, postroad_text::text)?;
-        let Imported { config, account } = import(&text, &options).map_err(|fault| {
+        let Imported { config, account, jndi } = import(&text, &options).map_err(|fault| {
             let failure = Failure::failed(format!("{}, {fault}", self.file.display()));
             postroad_text::product(&text, product).into_iter().fold(failure, Failure::with_advice)
         })?;
@@ -120,25 +131,36 @@ impl ImportArgs {
             return print::json(&serde_json::to_value(&account.entries).unwrap_or_default());
         }
         if self.check {
-            return lines(&account).try_for_each(|line| print::line(&line));
+            return lines(&account, self.is_grouped).try_for_each(|line| print::line(&line));
         }
         let mut errors = BufWriter::new(io::stderr());
-        lines(&account).try_for_each(|line| writeln!(errors, "{line}"))?;
+        lines(&account, self.is_grouped).try_for_each(|line| writeln!(errors, "{line}"))?;
         errors.flush()?;
         drop(account);
+        if self.jndi.is_some() && jndi.is_none() {
+            let advice = "export the channel /naming/defaultContext with its events, or leave --jndi out";
+            return Err(
+                Failure::failed(format!("{} has no JNDI names", self.file.display())).with_advice(advice)
+            );
+        }
         match &self.out {
             None => print::line(config.trim_end())?,
             // The file may hold passwords.
             Some(file) => init::write(file, &config, self.force, 0o600)?,
+        }
+        if let Some((file, text)) = self.jndi.zip(jndi) {
+            init::write(&file, &text, self.force, 0o644)?;
         }
         check(&config, self.out.as_deref())
     }
 }
 
 /// The account as people read it.
-fn lines(account: &Account) -> impl Iterator<Item = String> {
-    let entries = account.entries.iter().map(|entry| print::harmless(&entry.to_string()));
-    entries.chain([account.summary()])
+fn lines(account: &Account, is_grouped: bool) -> impl Iterator<Item = String> {
+    let (groups, singles) =
+        if is_grouped { (account.grouped(), &[][..]) } else { (Vec::new(), &account.entries[..]) };
+    let entries = groups.into_iter().chain(singles.iter().map(ToString::to_string));
+    entries.map(|entry| print::harmless(&entry)).chain([account.summary()])
 }
 
 /// Judges the result as `postroad check` does.

@@ -1,12 +1,20 @@
 //! The XML of a Universal Messaging realm, as `runUMTool ExportRealmXML` and the Enterprise Manager write it: its channels,
-//! queues and durable subscriptions.
+//! queues and durable subscriptions here, and the rest in the modules below.
+
+mod access;
+mod interfaces;
+mod jndi;
+mod joins;
 
 use crate::document::{Document, Head};
 use crate::xml::{self, Element, Reading, children, tag};
 use crate::{Fate, Fault, Imported, Options};
+use postroad_model::address::Kind;
+use postroad_model::fields::unit::show_size;
 use postroad_model::name::{check_broker_name, check_object_name, normalise_channel_name};
 use postroad_model::settings::{
-    ChannelSettings, NamedObjectSettings, ObjectType, PublishKey, QueueSettings, Retention, StoreType,
+    ChannelSettings, FilterBinding, NamedObjectSettings, ObjectType, PublishKey, QueueSettings, Retention,
+    StoreType,
 };
 use postroad_selector::Selector;
 use std::collections::BTreeMap;
@@ -31,12 +39,22 @@ const INNER: &[xml::Known] = &[(
     "every event that is confirmed is on disk, and long backlogs take no memory",
 )];
 
+/// The user that the imported broker starts with.
+const ADMINISTRATOR: &str = "postroad";
+
 /// Imports the text.
 pub(super) fn import(text: &str, options: &Options) -> Result<Imported, Fault> {
     let wrapped = xml::wrap(text)?;
     let document = xml::parse(&wrapped)?;
     let root = document.root_element();
-    let mut importer = Importer { reading: Reading::new(&wrapped, options), out: Document::default() };
+    let mut importer = Importer {
+        reading: Reading::new(&wrapped, options),
+        out: Document::default(),
+        stores: BTreeMap::new(),
+        bindings: BTreeMap::new(),
+        filter_binding: FilterBinding::Object,
+        needs_logins: false,
+    };
     let Some(realm) = children(root).find(|element| tag(*element) == "NirvanaRealm") else {
         return Err(Fault::new(
             1,
@@ -44,14 +62,26 @@ pub(super) fn import(text: &str, options: &Options) -> Result<Imported, Fault> {
         ));
     };
     importer.realm(realm, options);
-    let Importer { reading, out } = importer;
+    let Importer { reading, out, bindings, .. } = importer;
     let account = reading.finish(root);
-    Ok(Imported { config: out.text("a realm of Universal Messaging", &account), account })
+    Ok(Imported {
+        config: out.text("a realm of Universal Messaging", &account),
+        account,
+        jndi: jndi::properties(&bindings),
+    })
 }
 
 struct Importer<'o> {
     reading: Reading<'o>,
     out: Document,
+    /// The stores that were defined. Channels and queues of a realm share their names.
+    stores: BTreeMap<String, Kind>,
+    /// The JNDI names.
+    bindings: BTreeMap<String, jndi::Binding>,
+    /// That of shared durables.
+    filter_binding: FilterBinding,
+    /// The realm has ACLs or interfaces. A broker without users would let everybody do everything.
+    needs_logins: bool,
 }
 
 impl Importer<'_> {
@@ -72,25 +102,88 @@ impl Importer<'_> {
         for name in ["name", "exportDate", "comment", "version", "buildInfo"] {
             self.reading.attribute(realm, name, Fate::Needless, "");
         }
+        children(realm)
+            .filter(|set| tag(*set) == "RealmConfiguration")
+            .for_each(|set| self.configuration(set));
+        let mut channels = BTreeMap::new();
         for set in children(realm) {
-            let (is_queue, entry_tag) = match tag(set) {
-                "ChannelSet" => (false, "ChannelEntry"),
-                "QueueSet" => (true, "QueueEntry"),
-                _ => continue,
-            };
-            self.reading.container(set);
-            children(set)
-                .filter(|entry| tag(*entry) == entry_tag)
-                .for_each(|entry| self.store(entry, is_queue));
+            match tag(set) {
+                "ChannelSet" => channels.extend(self.store_set(set, "ChannelEntry")),
+                "QueueSet" => {
+                    self.store_set(set, "QueueEntry")
+                        .iter()
+                        .for_each(|(name, entry)| self.queue_acl(*entry, name));
+                }
+                "RealmPermissionSet" => self.realm_acl(set),
+                "RealmInterfaces" => self.interfaces(set),
+                _ if children(set).next().is_none() && set.attributes().len() == 0 => {
+                    self.reading.container(set)
+                }
+                "DataGroupSet" => {
+                    self.reading.whole(set, Fate::Missing, "there are no data groups: use topics")
+                }
+                "RealmSecurityGroupSet" => {
+                    let note = "members are not imported: see 'postroad user create NAME --groups GROUP'";
+                    self.reading.whole(set, Fate::Missing, note);
+                }
+                _ => {}
+            }
+        }
+        self.channel_acls(&channels);
+        self.joins(realm);
+        if self.out.count(Head::Listener) > 0 {
+            self.out.http_listener();
+        }
+        if self.needs_logins {
+            let user = self.out.add(Head::User).comment(
+                "The administrator. An export has no users: create them with 'postroad user create'.",
+            );
+            user.set("name", ADMINISTRATOR).set("password_file", format!("secrets/{ADMINISTRATOR}"));
         }
     }
 
-    /// A channel or a queue. UM describes both by the attributes of a channel.
-    fn store(&mut self, entry: Element<'_>, is_queue: bool) {
-        let Some(attributes) = children(entry).find(|element| tag(*element).ends_with("AttributesEntry"))
-        else {
-            return;
-        };
+    /// The settings of the realm server.
+    fn configuration(&mut self, set: Element<'_>) {
+        for item in set.descendants().filter(|item| item.is_element() && tag(*item) == "ConfigItem") {
+            match item.attribute("name") {
+                Some("MaxBufferSize") => {
+                    if let Some(size) = self.reading.number(item, "value", 1 << 10..=1_u64 << 30) {
+                        self.out.table(Head::Broker).set("max_message_size", show_size(size));
+                        self.reading.whole(item, Fate::Taken, "max_message_size");
+                    }
+                }
+                Some("SharedDurableFilterBound") => {
+                    if self.reading.flag(item, "value") == Some(false) {
+                        self.filter_binding = FilterBinding::Consumer;
+                    }
+                    self.reading.whole(item, Fate::Taken, "filter_binding");
+                }
+                _ => {}
+            }
+        }
+        self.reading.whole(
+            set,
+            Fate::Missing,
+            "other settings of the realm server are not imported: see 'postroad manual settings'",
+        );
+    }
+
+    /// The entries of a set whose stores were defined, by their names.
+    fn store_set<'d>(&mut self, set: Element<'d>, entry_tag: &str) -> BTreeMap<String, Element<'d>> {
+        self.reading.container(set);
+        let entries = children(set).filter(|entry| tag(*entry) == entry_tag);
+        entries.filter_map(|entry| Some((self.store(entry, entry_tag == "QueueEntry")?, entry))).collect()
+    }
+
+    /// A channel or a queue; its name if it was defined. UM describes both by the attributes of a channel.
+    fn store(&mut self, entry: Element<'_>, is_queue: bool) -> Option<String> {
+        let attributes = children(entry).find(|element| tag(*element).ends_with("AttributesEntry"))?;
+        let written = self.reading.text(attributes, "name").unwrap_or_default();
+        let name = normalise_channel_name(&written);
+        if self.stores.contains_key(&name) {
+            self.reading.whole(entry, Fate::Missing, "another store has this name");
+            return None;
+        }
         self.reading.container(entry);
         let mut settings = ChannelSettings::default();
         self.attributes(attributes, &mut settings);
@@ -99,7 +192,7 @@ impl Importer<'_> {
             self.reading.attribute(attributes, "jmsEngine", Fate::Taken, "retention = \"interest\"");
         }
         self.reading.attribute(attributes, "jmsEngine", Fate::Needless, "");
-        children(entry).for_each(|element| self.part(element, &mut settings));
+        children(entry).for_each(|element| self.part(element, &name, &mut settings));
         let mut durables = BTreeMap::new();
         for set in children(entry).filter(|_| !is_queue) {
             match tag(set) {
@@ -111,8 +204,6 @@ impl Importer<'_> {
             }
             self.reading.container(set);
         }
-        let written = self.reading.text(attributes, "name").unwrap_or_default();
-        let name = normalise_channel_name(&written);
         let defined = if is_queue {
             let ChannelSettings { store_type, ttl, capacity, honour_capacity, .. } = settings;
             let base = QueueSettings::default();
@@ -126,18 +217,14 @@ impl Importer<'_> {
         };
         match defined {
             Ok(head) => self.reading.note(attributes, Fate::Taken, head),
-            Err(refusal) => self.reading.note(attributes, Fate::Missing, &refusal.message),
+            Err(refusal) => {
+                self.reading.whole(entry, Fate::Missing, &refusal.message);
+                return None;
+            }
         }
-        if name == written {
-            self.reading.attribute(attributes, "name", Fate::Taken, "name");
-        } else {
-            self.reading.attribute(
-                attributes,
-                "name",
-                Fate::Changed,
-                &format!("programs must write '{name}'"),
-            );
-        }
+        self.stores.insert(name.clone(), if is_queue { Kind::Queue } else { Kind::Channel });
+        self.reading.attribute(attributes, "name", Fate::Taken, "name");
+        Some(name)
     }
 
     /// A durable subscription becomes a named object, which collects events until its consumer comes.
@@ -176,8 +263,11 @@ impl Importer<'_> {
         reading
             .known(element, &[(&["name", "shared", "serial", "persistent", "selector"], Fate::Taken, note)]);
         reading.note(element, Fate::Taken, note);
-        durables
-            .insert(name, NamedObjectSettings { object_type, selector, ..NamedObjectSettings::default() });
+        let mut settings = NamedObjectSettings { object_type, selector, ..NamedObjectSettings::default() };
+        if object_type != ObjectType::Exclusive && settings.selector.is_none() {
+            settings.filter_binding = self.filter_binding;
+        }
+        durables.insert(name, settings);
     }
 
     fn key(&mut self, element: Element<'_>) -> Option<PublishKey> {
@@ -188,7 +278,7 @@ impl Importer<'_> {
     }
 
     /// An element beside the attributes of a store.
-    fn part(&mut self, element: Element<'_>, settings: &mut ChannelSettings) {
+    fn part(&mut self, element: Element<'_>, store: &str, settings: &mut ChannelSettings) {
         let reading = &mut self.reading;
         match tag(element) {
             "StorePropertiesEntry" => {
@@ -199,9 +289,9 @@ impl Importer<'_> {
                     reading.attribute(element, "HonorCapacityWhenFull", Fate::Taken, "honour_capacity");
                 }
             }
-            "ChannelPermissionSet" | "QueuePermissionSet" => {
-                let note = "rights are not imported: give them with 'postroad authority create'";
-                reading.whole(element, Fate::Missing, note);
+            "EventsSet" if store == jndi::CONTEXT => self.jndi_names(element),
+            "EventsSet" => {
+                reading.whole(element, Fate::Missing, "events are not imported: consume them in the realm")
             }
             _ => {}
         }
