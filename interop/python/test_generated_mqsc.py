@@ -1,0 +1,96 @@
+"""Generated IBM MQ networks are imported and started. Each message must arrive where the model of IBM MQ puts it.
+
+`POSTROAD_CASES_FACTOR` multiplies the number of networks.
+"""
+
+import collections
+import os
+
+import pytest
+
+from harness import eventually, proves
+from harness.imports import connect, import_into, start_all
+from harness.mqsc_model import DEAD, LOCAL_QUEUES, TOPICS, MqNetwork, Unresolved
+
+SEEDS = range(3 * int(os.environ.get("POSTROAD_CASES_FACTOR", "1")))
+
+
+def sends(network, at):
+    """Each address that an application at a queue manager can name, with the call of the model for it."""
+    for queue in [*LOCAL_QUEUES, "MISSING", *network.managers[at].names]:
+        yield f"queue:///{queue}", network.put, (at, queue)
+    for far, manager in network.managers.items():
+        for queue in [*LOCAL_QUEUES, "MISSING", *(name for name in manager.names if name[0] in "AR")]:
+            for written in ["HERE", far] if far == at else [far, f"VIA.{far}"]:
+                yield f"queue://{written}/{queue}", network.put, (at, queue, written)
+    yield "queue://GONE/Q1", network.put, (at, "Q1", "GONE")
+    for string in TOPICS:
+        yield f"topic://{string}", network.publish, (at, string)
+    for name, topic in network.topics.items():
+        yield f"topic-object://{name}", network.publish, (at, topic.string)
+        yield f"topic-object://{name}/eu", network.publish, (at, f"{topic.string}/eu")
+
+
+def refused(client, addresses, sender_name):
+    """Send a message to each address; the bodies of those that are refused."""
+    sender = client.sender(None)
+    deliveries = {}
+    for address in addresses:
+        body = f"{address} from {sender_name}"
+        deliveries[body] = sender.start(body, address=address)
+    client.wait(lambda: all(delivery.remote_state for delivery in deliveries.values()), "the outcomes")
+    return [body for body, delivery in deliveries.items() if delivery.remote_state != delivery.ACCEPTED]
+
+
+def await_probes(network, clients):
+    """Wait until a new publication of each broker has reached every member of its hierarchy."""
+    for at, client in clients.items():
+        sender, body = client.sender("topic://probe"), f"probe {client.link_name()} of {at}"
+        for member in network.hierarchy(at):
+            receiver = clients[member].receiver("PROBE")
+            eventually(lambda: bool(sender.send(body)) and body in taken(receiver))
+            receiver.close()
+
+
+def taken(receiver):
+    messages = receiver.drain()
+    for message in messages:
+        message.accept()
+    return [message.body for message in messages]
+
+
+@pytest.mark.parametrize("seed", SEEDS)
+def test_every_name_of_an_imported_network_leads_where_it_did(make_broker, seed):
+    network = MqNetwork(seed)
+    brokers = {name: make_broker(name=name, start=False) for name in network.managers}
+    ports = {name: broker.amqp_port for name, broker in brokers.items()}
+    for name, broker in brokers.items():
+        children = [word for child in network.children(name) for word in ("--child", child)]
+        report = import_into(broker, "mqsc", network.script(name, ports), *children)
+        assert ": no counterpart" not in report
+    start_all(brokers.values())
+    for broker in brokers.values():
+        eventually(lambda: {link["state"] for link in broker.api.must("GET", "links")["items"]}, {"running"})
+    clients = {name: connect(broker) for name, broker in brokers.items()}
+    await_probes(network, clients)
+
+    expected, arrived = collections.Counter(), collections.Counter()
+    for at, client in clients.items():
+        for address, model, arguments in sends(network, at):
+            body = f"{address} from {at}"
+            try:
+                expected.update((body, *place) for place in model(*arguments))
+            except Unresolved:
+                expected[body, "refused"] += 1
+        arrived.update((body, "refused") for body in refused(client, [address for address, *_ in sends(network, at)], at))
+    receivers = {(at, queue): client.receiver(f"queue:///{queue}") for at, client in clients.items() for queue in [*LOCAL_QUEUES, DEAD]}
+
+    def differences():
+        for place, receiver in receivers.items():
+            arrived.update((body, *place) for body in taken(receiver) if not body.startswith("probe"))
+        return {"missing": sorted(expected - arrived), "unexpected": sorted(arrived - expected)}
+
+    eventually(differences, {"missing": [], "unexpected": []})
+    await_probes(network, clients)
+    assert differences() == {"missing": [], "unexpected": []}
+    proves("IMP-2")
