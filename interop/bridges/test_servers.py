@@ -61,11 +61,11 @@ class Artemis(Server):
         addressSettings.missing.autoCreateQueues=false
     """
 
-    def __init__(self, folder):
+    def __init__(self, folder, queues=QUEUES):
         super().__init__(folder)
         others = [f"--no-{name}-acceptor" for name in ("amqp", "hornetq", "mqtt", "stomp")]
         create = [f"{os.environ['ARTEMIS_HOME']}/bin/artemis", "create", "--silent", "--user", "guest", "--password", "guest",
-                  "--require-login", "--nio", "--no-autotune", "--no-web", "--queues", ",".join(QUEUES), "--addresses", "news",
+                  "--require-login", "--nio", "--no-autotune", "--no-web", "--queues", ",".join(queues), "--addresses", "news",
                   "--host", "127.0.0.1", "--default-port", str(self.port), *others, "broker"]
         assert self.spawn(create).wait() == 0
         (folder / "more.properties").write_text(self.SETTINGS)
