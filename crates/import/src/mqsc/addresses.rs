@@ -54,8 +54,10 @@ pub(super) enum Claim<'a> {
     User(&'a str),
     /// The common name of a certificate.
     Certificate(&'a str),
-    /// Whatever some rule admits, except by a certificate of a client.
-    Any,
+    /// Any client that some rule admits without a certificate.
+    AnyClient,
+    /// Any queue manager that some rule admits.
+    AnyManager,
 }
 
 impl Mapping {
@@ -206,14 +208,15 @@ impl Rules {
                 return sources.into_iter().chain(rule.source.clone()).collect();
             }
             let is_pattern = |rule: &Mapping| rule.kind == "SSLPEERMAP" && common_name(&rule.name).is_none();
+            let of_kinds = |kinds: &'static [&str]| {
+                let rules = mappings.iter().filter(|rule| kinds.contains(&rule.kind.as_str()));
+                rules.filter_map(|rule| rule.source.clone())
+            };
             match claim {
                 // The pattern may match the rest of the certificate's name.
                 Claim::Certificate(_) if mappings.iter().any(is_pattern) => return sources,
-                Claim::Any => {
-                    let by_name =
-                        mappings.iter().filter(|rule| matches!(rule.kind.as_str(), "USERMAP" | "QMGRMAP"));
-                    sources.extend(by_name.filter_map(|rule| rule.source.clone()));
-                }
+                Claim::AnyClient => sources.extend(of_kinds(&["USERMAP"])),
+                Claim::AnyManager => sources.extend(of_kinds(&["QMGRMAP", "SSLPEERMAP"])),
                 _ => {}
             }
             let mut by_address = mappings.iter().filter(|rule| rule.kind == "ADDRESSMAP");

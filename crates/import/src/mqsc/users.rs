@@ -132,8 +132,10 @@ impl Importer {
         }
         let mut admitted = self.certificate_users(&channels);
         channels.retain(|channel| !channel.needs_certificate);
-        for name in
-            channels.iter().flat_map(|channel| self.identities(channel, Claim::Any)).collect::<BTreeSet<_>>()
+        for name in channels
+            .iter()
+            .flat_map(|channel| self.identities(channel, Claim::AnyClient))
+            .collect::<BTreeSet<_>>()
         {
             if has_channels
                 && name != PRIVILEGED
@@ -213,10 +215,11 @@ impl Importer {
     /// Writes a user for each identity of the channels from other queue managers. False if all of them are privileged.
     pub(super) fn link_users(&mut self) -> bool {
         let channels = self.users.channels.iter().filter(|channel| !channel.is_for_clients);
-        let identities = channels.flat_map(|channel| self.identities(channel, Claim::Any));
+        let has_channels = channels.clone().next().is_some();
+        let identities = channels.flat_map(|channel| self.identities(channel, Claim::AnyManager));
         let identities: BTreeSet<String> =
             identities.map(|it| if it.is_empty() { PRIVILEGED.to_owned() } else { it }).collect();
-        if identities.iter().all(|identity| identity == PRIVILEGED) {
+        if !has_channels || identities.iter().eq([PRIVILEGED]) {
             return false;
         }
         for identity in identities.iter().filter(|identity| is_usable(identity)) {

@@ -330,7 +330,17 @@ fn the_listeners_of_ibm_mq_itself_keep_their_port() {
 #[test]
 fn what_a_queue_manager_had_closed_stays_closed() {
     let amqp = script("DEF CHL(A) CHLTYPE(AMQP) PORT(1) LOCLADDR('127.0.0.1') SSLCIPH(ANY) SSLPEER('CN=a')");
-    expect(&amqp, &["+127.0.0.1:1\"\ntls = true", "-0.0.0.0", "!SSLPEER", "!demand certificates"]);
+    expect(
+        &amqp,
+        &[
+            "+127.0.0.1:1\"\ntls = true",
+            "-0.0.0.0",
+            "!SSLPEER",
+            "+client_ca = ",
+            "+allow = [\"connect\"]",
+            "!log in by certificate",
+        ],
+    );
     expect(&script("DEF CHL(A) CHLTYPE(MQTT)"), &["+\"mqtt\"\naddress = \"0.0.0.0:1883\""]);
     expect(&script("DEF LISTENER(L) IPADDR('localhost')"), &["+localhost:1414"]);
     expect(&script("DEF LISTENER(L) IPADDR('a b')"), &["+127.0.0.1:1414", "!IPADDR"]);

@@ -105,4 +105,9 @@ fn a_neighbour_is_no_administrator_if_its_channel_had_an_mcauser() {
     let imported = mqsc(&script, &options()).unwrap();
     assert!(checked(&imported).users.iter().all(|user| user.link == (user.name == "link-app")));
     assert!(imported.config.contains("rights = \"granted\""));
+
+    let closed = format!("{BACKSTOP}DEFINE CHANNEL(A) CHLTYPE(RCVR)\n");
+    assert!(checked(&mqsc(&closed, &options()).unwrap()).users.iter().all(|user| !user.link));
+    let mapped = format!("{closed}SET CHLAUTH(A) TYPE(SSLPEERMAP) SSLPEER('CN=QM2') MCAUSER('app')");
+    assert_eq!(access(&mapped), ["link-app by password"]);
 }

@@ -32,7 +32,7 @@ fn channels_keep_their_settings_and_the_rest_is_named() {
         assert!(imported.config.contains(expected), "{expected}{}", imported.config);
     }
     let lost: Vec<String> = imported.account.of(Fate::Missing).map(ToString::to_string).collect();
-    assert_eq!(lost.len(), 3, "{lost:#?}");
+    assert_eq!(lost.len(), 2, "{lost:#?}");
     assert!(um("<beans/>", &Options::default()).unwrap_err().message.contains("ExportRealmXML"));
     proves("IMP-5");
 }
@@ -52,7 +52,7 @@ fn queues_keep_their_settings() {
     let queue = "[[queue]]\nname = \"shop/jobs\"\ncapacity = 9\nhonour_capacity = false\nttl = \"1s\"\ntype = \"reliable\"\n";
     assert!(imported.config.ends_with(queue), "{}", imported.config);
     let lost: Vec<String> = imported.account.of(Fate::Missing).map(ToString::to_string).collect();
-    assert_eq!(lost.len(), 3, "{lost:#?}");
+    assert_eq!(lost.len(), 2, "{lost:#?}");
     proves("IMP-5");
 }
 
