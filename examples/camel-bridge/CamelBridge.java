@@ -202,6 +202,8 @@ public class CamelBridge {
                 open();
                 if (id == null || !receipts.contains(id)) {
                     exchange.getIn().removeHeader("JMSReplyTo");
+                    // Properties that begin with JMS_ belong to the source's vendor.
+                    exchange.getIn().removeHeaders("JMS_*");
                     sending.send(source, ((JmsEndpoint) exchange.getFromEndpoint()).getBinding().makeJmsMessage(exchange, session));
                     if (id != null) {
                         writeReceipt(id);

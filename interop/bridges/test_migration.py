@@ -1,4 +1,4 @@
-"""A site that has not moved yet, with Artemis in the place of IBM MQ or Universal Messaging: `QUEUE@OLD` over a bridge, and the Camel example."""
+"""Artemis as a site of IBM MQ or Universal Messaging that has not moved: `QUEUE@OLD` over a bridge, and the Camel example."""
 
 import subprocess
 import uuid
@@ -47,9 +47,10 @@ def test_a_bridge_serves_the_transmission_queue_of_a_site(near, old):  # noqa: F
 @pytest.fixture(scope="module")
 def libraries(tmp_path_factory):
     folder = tmp_path_factory.mktemp("lib")
-    fetch = ["mvn", "--batch-mode", "--quiet", "dependency:copy-dependencies", f"-DoutputDirectory={folder}", f"-DmarkersDirectory={folder}"]
-    subprocess.run(fetch, cwd=EXAMPLE, check=True)
-    subprocess.run(["javac", "-Xlint:all,-path,-processing", "-Werror", "-cp", f"{folder}/*", "-d", folder, "CamelBridge.java"], cwd=EXAMPLE, check=True)
+    fetch = ["mvn", "--batch-mode", "--quiet", "dependency:copy-dependencies"]
+    subprocess.run([*fetch, f"-DoutputDirectory={folder}", f"-DmarkersDirectory={folder}"], cwd=EXAMPLE, check=True)
+    javac = ["javac", "-Xlint:all,-path,-processing", "-Werror"]
+    subprocess.run([*javac, "-cp", f"{folder}/*", "-d", folder, "CamelBridge.java"], cwd=EXAMPLE, check=True)
     return folder
 
 
@@ -65,9 +66,10 @@ class Camel:
         )
         (self.folder / "postroad.properties").write_text(
             "java.naming.factory.initial = org.apache.qpid.jms.jndi.JmsInitialContextFactory\n"
-            f"connectionfactory.ConnectionFactory = {self.lines[1].url}\n"
+            f"connectionfactory.ConnectionFactory = {self.lines[1].url}?jms.validatePropertyNames=false\n"
         )
-        self.command = ["java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", f"{libraries}:{libraries}/*", "CamelBridge", "old.properties", "postroad.properties", *rules]
+        java = ["java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", f"{libraries}:{libraries}/*"]
+        self.command = [*java, "CamelBridge", "old.properties", "postroad.properties", *rules]
         self.start()
 
     def start(self):
@@ -90,11 +92,15 @@ def camel(libraries, near, old):  # noqa: F811
     print((near.folder / "camel.log").read_text()[-5_000:])
 
 
+def id_for(text):
+    """Artemis shows an AMQP message's own id to a JMS client only if that is a UUID of version 1."""
+    return uuid.UUID(bytes=uuid.uuid5(uuid.NAMESPACE_URL, text).bytes, version=1)
+
+
 def put_with_ids(client, queue, bodies):
-    """Artemis shows an AMQP message's own id to a JMS client only if that is a UUID."""
     sender = client.sender(queue, "queue")
     for body in bodies:
-        sender.send(body, id=uuid.uuid5(uuid.NAMESPACE_URL, f"{queue}/{body}"), durable=True)
+        sender.send(body, id=id_for(f"{queue}/{body}"), durable=True)
     client.close()
 
 
@@ -117,13 +123,13 @@ def test_camel_carries_each_message_once_in_both_directions(camel, near, old):  
 def ask(requester, responder, queue):
     requests, replies = responder.receiver(queue, capability="queue"), requester.receiver("ANSWERS", capability="queue")
     for number, (quoted, own) in enumerate([("id", "own"), ("correlation_id", "own"), ("correlation_id", None)]):
-        request_id = uuid.uuid5(uuid.NAMESPACE_URL, f"{queue}/{number}")
+        request_id = id_for(f"{queue}/{number}")
         fields = {"id": request_id, "correlation_id": own, "reply_to": "ANSWERS", "properties": {"n": number}, "priority": 7}
         requester.sender(queue, "queue").send("how many?", durable=True, annotations={"x-opt-jms-reply-to": byte(0)}, **fields)
         request = requests.receive(START_S)
         request.accept()
         assert (request.body, request.properties["n"], request.wire.priority) == ("how many?", number, 7)
-        fields = {"id": uuid.uuid5(request_id, "reply"), "correlation_id": getattr(request.wire, quoted)}
+        fields = {"id": id_for(f"reply to {request_id}"), "correlation_id": getattr(request.wire, quoted)}
         responder.sender(request.wire.reply_to.removeprefix("queue://"), "queue").send("seven", durable=True, **fields)
         reply = replies.receive(START_S)
         reply.accept()

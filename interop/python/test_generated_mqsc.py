@@ -47,9 +47,12 @@ def await_probes(network, clients):
     for at, client in clients.items():
         sender, body = client.sender("topic://probe"), f"probe {client.link_name()} of {at}"
         for member in network.hierarchy(at):
-            receiver = clients[member].receiver("PROBE")
-            eventually(lambda: bool(sender.send(body)) and body in taken(receiver))
-            receiver.close()
+            await_probe(sender, clients[member].receiver("PROBE"), body)
+
+
+def await_probe(sender, receiver, body):
+    eventually(lambda: bool(sender.send(body)) and body in taken(receiver))
+    receiver.close()
 
 
 def taken(receiver):
@@ -70,7 +73,7 @@ def test_every_name_of_an_imported_network_leads_where_it_did(make_broker, seed)
         assert ": no counterpart" not in report
     start_all(brokers.values())
     for broker in brokers.values():
-        eventually(lambda: {link["state"] for link in broker.api.must("GET", "links")["items"]}, {"running"})
+        eventually(lambda broker=broker: {link["state"] for link in broker.api.must("GET", "links")["items"]}, {"running"})
     clients = {name: connect(broker) for name, broker in brokers.items()}
     await_probes(network, clients)
 

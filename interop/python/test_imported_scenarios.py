@@ -80,9 +80,10 @@ DEFINE CHANNEL({other}.{own}) CHLTYPE(RCVR)
 
 
 def test_distributed_queuing_crosses_a_hub_and_reports_what_it_cannot_deliver(site):
+    requester = "ALTER QMGR DEFXMITQ(B)\nDEFINE QREMOTE(ASK) RNAME(PAY) RQMNAME(C) XMITQ(B)\nDEFINE QLOCAL(R)"
     brokers = site(
         "mqsc",
-        A=[lambda ports: channels("A", ports, "B") + "ALTER QMGR DEFXMITQ(B)\nDEFINE QREMOTE(ASK) RNAME(PAY) RQMNAME(C) XMITQ(B)\nDEFINE QLOCAL(R)"],
+        A=[lambda ports: channels("A", ports, "B") + requester],
         B=[lambda ports: channels("B", ports, "A", "C") + "DEFINE QREMOTE(PAY) RNAME(R) RQMNAME(A)"],
         C=[lambda ports: channels("C", ports, "B") + "DEFINE QLOCAL(PAY)\nDEFINE QREMOTE(A) RQMNAME(A) XMITQ(B)"],
     )

@@ -10,8 +10,9 @@ def import_into(broker, product, source, *flags):
 
     The test supplies what belongs to the machine: the listeners, the password files, and the administrator `root` if there are logins.
     """
-    (broker.folder / "source").write_text(source)
-    done = broker.cli("import", product, str(broker.folder / "source"), "--name", broker.name, "--out", str(broker.config), "--force", *flags)
+    written = broker.folder / "source"
+    written.write_text(source)
+    done = broker.cli("import", product, str(written), "--name", broker.name, "--out", str(broker.config), "--force", *flags)
     assert done.returncode == 0, done.stderr
     tables = [table for table in broker.config.read_text().split("\n\n") if not re.search(r"^\[\[listener\]\]", table, re.M)]
     for protocol, port in [("amqp", broker.amqp_port), ("http", broker.http_port)]:

@@ -165,7 +165,8 @@ class MqNetwork:
             ]
         lines.append(f"ALTER QMGR DEADQ({DEAD}) DEFXMITQ('{manager.default_xmitq}') PARENT('{manager.parent}')")
         for key, topic in self.topics.items():
-            lines.append(f"DEFINE TOPIC({key}) TOPICSTR('{topic.string}') PUB({topic.publish}) PUBSCOPE({topic.scope}) SUBSCOPE({topic.scope})")
+            scopes = f"PUBSCOPE({topic.scope}) SUBSCOPE({topic.scope})"
+            lines.append(f"DEFINE TOPIC({key}) TOPICSTR('{topic.string}') PUB({topic.publish}) {scopes}")
         for key, it in manager.names.items():
             if isinstance(it, Alias):
                 kind, put = "TOPIC" if it.is_topic else "QUEUE", "ENABLED" if it.put else "DISABLED"
@@ -173,7 +174,8 @@ class MqNetwork:
             else:
                 lines.append(f"DEFINE QREMOTE({key}) RNAME('{it.queue}') RQMNAME({it.manager}) XMITQ('{it.xmitq}')")
         for number, it in enumerate(manager.subscriptions):
-            lines.append(f"DEFINE SUB(S{number}) TOPICOBJ('{it.topic_object}') TOPICSTR('{it.string}') DEST('{it.queue}') DESTQMGR('{it.manager}')")
+            destination = f"DEST('{it.queue}') DESTQMGR('{it.manager}')"
+            lines.append(f"DEFINE SUB(S{number}) TOPICOBJ('{it.topic_object}') TOPICSTR('{it.string}') {destination}")
         lines.append("DEFINE SUB(PROBE) TOPICSTR('probe') DEST(PROBE)")
         # Subscriptions that exist keep their publications.
         lines += [f"ALTER TOPIC({key}) SUB({topic.subscribe})" for key, topic in self.topics.items()]

@@ -248,7 +248,7 @@ impl Broker {
         let state = &self.storage.state;
         let bridge = super::bridge_of(&self.clients.conns.get(&conn)?.client)?;
         let key = *state.queues.get(address.name.as_str())?;
-        state.bridges_serving(key).any(|name| name == bridge).then_some(key)
+        crate::manage::bridges::bridges_serving(state, key).any(|name| name == bridge).then_some(key)
     }
 
     fn place_of(

@@ -172,15 +172,13 @@ fn served_by(state: &State, outlet: &Outlet) -> Result<Option<Served>, Refusal> 
     }
 }
 
-impl State {
-    /// The bridges with a rule that serves a transmission queue.
-    pub(crate) fn bridges_serving(&self, queue: StoreKey) -> impl Iterator<Item = &str> {
-        let is_served = move |outlet: &Outlet| matches!(served_by(self, outlet), Ok(Some(served)) if self.queues.get(served.xmitq.as_str()) == Some(&queue));
-        let all = self.definitions.range((Noun::Bridge, String::new())..);
-        let bridges =
-            all.map_while(|((_, name), it)| Some((name.as_str(), BridgeSettings::unwrap(&it.definition)?)));
-        bridges.filter(move |(_, bridge)| bridge.outlets().iter().any(is_served)).map(|(name, _)| name)
-    }
+/// The bridges with a rule that serves a transmission queue.
+pub(crate) fn bridges_serving(state: &State, queue: StoreKey) -> impl Iterator<Item = &str> {
+    let is_served = move |outlet: &Outlet| matches!(served_by(state, outlet), Ok(Some(served)) if state.queues.get(served.xmitq.as_str()) == Some(&queue));
+    let all = state.definitions.range((Noun::Bridge, String::new())..);
+    let bridges =
+        all.map_while(|((_, name), it)| Some((name.as_str(), BridgeSettings::unwrap(&it.definition)?)));
+    bridges.filter(move |(_, bridge)| bridge.outlets().iter().any(is_served)).map(|(name, _)| name)
 }
 
 /// The consumer of an outlet: that of a queue or a named object, else a durable subscriber.

@@ -144,7 +144,8 @@ pub(super) fn links_serving(here: &State, queue: StoreKey) -> Vec<String> {
             if link.is_foreign() { format!(", {}", crate::admin::AT_LEAST_ONCE) } else { String::new() };
         format!("link {}: {}{reason}{detour}{promise}", link.name, link.phase.as_str())
     };
-    let bridges = here.bridges_serving(queue).map(|name| format!("bridge {name}, at least once"));
+    let bridges =
+        super::bridges::bridges_serving(here, queue).map(|name| format!("bridge {name}, at least once"));
     here.links.table.values().filter(serves).map(state).chain(bridges).collect()
 }
 
@@ -164,7 +165,7 @@ pub(crate) fn is_unserved(state: &State, store: &Store) -> bool {
                 link.neighbour_name() == Some(&*flow.to) && sender::may_carry(state, link.key, flow.key)
             })
         })
-        && state.bridges_serving(store.key).next().is_none()
+        && super::bridges::bridges_serving(state, store.key).next().is_none()
 }
 
 /// The warning about such a queue.
