@@ -174,7 +174,10 @@ fn served_by(state: &State, outlet: &Outlet) -> Result<Option<Served>, Refusal> 
 
 /// The bridges with a rule that serves a transmission queue.
 pub(crate) fn bridges_serving(state: &State, queue: StoreKey) -> impl Iterator<Item = &str> {
-    let is_served = move |outlet: &Outlet| matches!(served_by(state, outlet), Ok(Some(served)) if state.queues.get(served.xmitq.as_str()) == Some(&queue));
+    let is_served = move |outlet: &Outlet| match served_by(state, outlet) {
+        Ok(Some(served)) => state.queues.get(served.xmitq.as_str()) == Some(&queue),
+        _ => false,
+    };
     let all = state.definitions.range((Noun::Bridge, String::new())..);
     let bridges =
         all.map_while(|((_, name), it)| Some((name.as_str(), BridgeSettings::unwrap(&it.definition)?)));
