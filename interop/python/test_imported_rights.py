@@ -3,7 +3,7 @@
 import pytest
 
 from harness import Broker, Refused, eventually, proves
-from harness.imports import PASSWORD, connect, import_into, start_all
+from harness.imports import add_users, connect, import_into, start_all
 
 MQSC = """
 DEFINE QLOCAL(SHOP.ORDERS)
@@ -95,6 +95,7 @@ SET AUTHREC PROFILE(SECRET) OBJTYPE(QUEUE) PRINCIPAL('jo') AUTHADD(GET)
 DEFINE QLOCAL(HUB) USAGE(XMITQ)
 DEFINE CHANNEL(SPOKE.HUB) CHLTYPE(SDR) CONNAME('127.0.0.1({hub.amqp_port})') XMITQ(HUB)
 """)
+    add_users(hub, "jo")
     start_all([hub, spoke])
     eventually(lambda: "postroad" in spoke.api.must("GET", "links", "SPOKE.HUB")["reason"])
     spoke.config.write_text(spoke.config.read_text().replace('user = "postroad"', 'user = "link-partner"'))
@@ -106,7 +107,6 @@ DEFINE CHANNEL(SPOKE.HUB) CHLTYPE(SDR) CONNAME('127.0.0.1({hub.amqp_port})') XMI
     assert hub.depths("queue:SECRET", "queue:DLQ") == [0, 1]
     assert app.receiver("SYSTEM.DEFAULT.MODEL.QUEUE").address.startswith("$tmp.")
     # No channel let jo in under that name.
-    hub.api.must("PUT", "users", "jo", body={"password": PASSWORD, "groups": []})
     for refused in (lambda: app.receiver("SECRET"), lambda: app.sender("IN"), lambda: connect(hub, "jo")):
         with pytest.raises(Refused):
             refused()
@@ -129,9 +129,8 @@ def test_the_acls_of_a_realm(make_broker):
     broker = make_broker(start=False)
     import_into(broker, "um", f"""<NirvanaRealm name="A"><ChannelSet>{"".join(channels)}</ChannelSet><QueueSet>{"".join(queues)}</QueueSet>
       <RealmPermissionSet><RealmACLEntry {jo} connectToRealm="true"/></RealmPermissionSet></NirvanaRealm>""")
+    add_users(broker, "jo", "al")
     broker.start()
-    for user in ("jo", "al"):
-        broker.api.must("PUT", "users", user, body={"password": PASSWORD, "groups": []})
     rights = rights_of_jo(broker, "open", "open/inner", "narrowed", "host", "jobs", "own")
     assert rights == ["send receive", "receive", "receive", "", "send", "send receive manage"]
     connect(broker, "jo").sender("jobs").send("job")

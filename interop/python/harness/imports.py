@@ -31,6 +31,12 @@ def import_into(broker, product, source, *flags):
     return done.stderr
 
 
+def add_users(broker, *names):
+    """Add users without groups to the configuration. Unlike those of REST, their logins need no slow password hash."""
+    with open(broker.config, "a") as config:
+        config.writelines(f'\n[[user]]\nname = "{name}"\npassword = "{PASSWORD}"\ngroups = []\n' for name in names)
+
+
 def start_all(brokers):
     """Start brokers at the same time, and wait until all are ready."""
     for broker in brokers:

@@ -243,7 +243,7 @@ impl Importer<'_> {
         }
         let is_shared = reading.flag(element, "shared") == Some(true);
         let object_type = if reading.flag(element, "serial") == Some(true) {
-            let note = "the first consumer gets all events until it leaves: consumers do not take turns";
+            let note = "the consumers take turns, so each must acknowledge event by event";
             reading.attribute(element, "serial", Fate::Changed, note);
             ObjectType::Serial
         } else if is_shared {
