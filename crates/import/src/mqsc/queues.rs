@@ -52,7 +52,9 @@ impl Importer {
 
     pub(super) fn local_queue(&mut self, mut object: Object) {
         let (mut queue, description) = self.queue(&mut object);
-        queue.trigger = self.trigger(&mut object);
+        if !queue.transmission {
+            queue.trigger = self.trigger(&mut object);
+        }
         let is_open = object.text("PUT") != "DISABLED";
         let note = if is_open {
             "advertise: all linked brokers with use_advertised reach it by its name, whatever their cluster was. \

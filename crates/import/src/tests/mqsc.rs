@@ -100,6 +100,7 @@ brokers = ["*"]
 [[queue]]
 name = "Jobs"
 capacity = 100
+count_released = true
 dead_letter_queue = "Jobs.failed"
 exclusive = true
 expiry_max = "1m"
@@ -191,7 +192,7 @@ ALTER QLOCAL(D) MAXDEPTH(5)
 ";
     let imported = mqsc(text, &options()).unwrap();
     let a = "[[queue]]\nname = \"A\"\ncapacity = 10\nmax_delivery_attempts = -1\nmax_message_size = \"4MiB\"";
-    let b = "[[queue]]\nname = \"B\"\ncapacity = 3\nmax_delivery_attempts = 4\nmax_message_size = \"4MiB\"";
+    let b = "[[queue]]\nname = \"B\"\ncapacity = 3\ncount_released = true\nmax_delivery_attempts = 4\nmax_message_size = \"4MiB\"";
     assert!(tables(&imported).ends_with(&format!("{b}\n\n{a}")), "{}", tables(&imported));
     let account: Vec<String> = imported.account.entries.iter().map(ToString::to_string).collect();
     for entry in [
