@@ -148,6 +148,15 @@ def test_queues_that_name_each_other_do_not_loop(broker, client):
     eventually(lambda: "name an ordinary queue" in broker.tail(), True)
 
 
+def test_a_rejected_trigger_message_does_not_trigger_its_dead_letter_queue(broker, client):
+    define(broker, "DLQ", type="every")
+    client.sender("DLQ").send("x")
+    client.monitor.receive().reject()
+    client.round_trip()
+    eventually(lambda: broker.depth("DLQ", "queues"), 2)
+    assert written(broker) == 1
+
+
 def test_messages_and_triggers_cross_links(make_broker):
     a, b = make_broker(name="A"), make_broker(name="B")
     for broker in (a, b):

@@ -27,6 +27,7 @@ use postroad_record::Extra;
 const RETRY_MS: u64 = 250;
 /// Messages of an initiation queue that are searched for an earlier trigger message. One that is missed costs a duplicate.
 const SEARCHED: usize = 1_024;
+const PUBLISHER_PREFIX: &str = "$trigger/";
 
 /// A message was stored in a queue (TRG-2).
 #[cold]
@@ -40,7 +41,7 @@ pub(crate) fn message_stored(broker: &mut Broker, key: StoreKey, priority: u8, d
     let is_due = counts(store, settings, priority)
         && (settings.trigger_type == TriggerType::Every
             || (is_unserved(store) && (is_overdue || has_just_reached(store, settings))));
-    if !is_due || monitored_queue(state, settings).is_none() {
+    if !is_due || monitored_queue(state, settings).is_none() || ends_with_trigger_message(store) {
         return;
     }
     if broker.storage.work.is_step_full() {
@@ -179,7 +180,13 @@ fn post(broker: &mut Broker, key: StoreKey, durable: bool) -> Result<(), Refusal
 
 /// The publisher of a queue's trigger messages. It identifies them without a read of their bodies.
 fn publisher(queue: &str) -> String {
-    format!("$trigger/{queue}")
+    format!("{PUBLISHER_PREFIX}{queue}")
+}
+
+/// Whether the latest message is a trigger message that was rejected or has expired. Its own trigger message would share that fate.
+fn ends_with_trigger_message(store: &Store) -> bool {
+    let extra = store.log.get(store.last_id()).and_then(|entry| entry.event().extra.as_ref());
+    extra.and_then(|extra| extra.client_id()).is_some_and(|id| id.starts_with(PUBLISHER_PREFIX))
 }
 
 fn has_trigger_message(initiation_queue: &Store, queue: &str) -> bool {
