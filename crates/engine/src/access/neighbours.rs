@@ -94,12 +94,22 @@ impl State {
     /// Refuses a definition that another member of the cluster could not read, or would pass over. One that is stored may stay.
     pub(crate) fn check_members_read(&self, name: &str, definition: &Definition) -> Result<(), Refusal> {
         let known = || self.definitions.get(&(definition.noun(), name.to_owned()));
-        if self.level >= 2 || known().is_some_and(|known| known.definition == *definition) {
+        if self.level >= 3 || known().is_some_and(|known| known.definition == *definition) {
             return Ok(());
         }
         let has_dots =
             |patterns: &[DestinationPattern]| patterns.iter().any(|it| it.pattern.starts_with(DOTTED));
         let unknown = match definition {
+            Definition::Alias(alias) if alias.topic_object().is_some() => "aliases of topic objects",
+            Definition::Bridge(bridge) if bridge.send.iter().any(|rule| rule.served_broker().is_some()) => {
+                "bridge rules for a transmission queue"
+            }
+            Definition::Template(template)
+                if template.0.count_released || template.0.block_when_full || template.0.max_bytes > 0 =>
+            {
+                "the settings 'count_released', 'block_when_full' and 'max_bytes'"
+            }
+            _ if self.level >= 2 => return Ok(()),
             Definition::Link(link) if link.rights == LinkRights::Granted => "the setting 'rights' of links",
             Definition::Link(link)
                 if has_dots(&link.include) || has_dots(&link.r#static) || has_dots(&link.exclude) =>

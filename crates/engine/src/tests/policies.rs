@@ -5,7 +5,9 @@ use super::script::continue_with;
 use crate::admin::{Request, Response, SettingsView, StoreKind};
 use crate::engine::Engine;
 use crate::{Command, Output};
-use postroad_model::definition::{Plain, PolicySettings, PolicyTarget};
+use postroad_model::definition::{
+    AliasSettings, DestinationKind, Plain, PolicySettings, PolicyTarget, TemplateSettings,
+};
 use postroad_model::refusal::Code;
 use postroad_model::settings::QueueSettings;
 
@@ -76,7 +78,15 @@ fn below_level_3_nothing_about_policies_is_written() {
         force: false,
     };
     let mut out = Output::default();
-    for request in [queue("a".to_owned()), policy(">", "ttl", 1), limited] {
+    let alias = AliasSettings {
+        target: "topic-object://t".into(),
+        kind: DestinationKind::Topic,
+        ..AliasSettings::default()
+    };
+    let template = TemplateSettings(QueueSettings { count_released: true, ..QueueSettings::default() });
+    let newer = [alias.wrap(), template.wrap()]
+        .map(|definition| Request::PutDefinition { name: "d".into(), definition });
+    for request in [queue("a".to_owned()), policy(">", "ttl", 1), limited].into_iter().chain(newer) {
         engine.handle(now, Command::Admin { reply: 0, request: Box::new(request) });
     }
     while engine.run(now, 64) {}
@@ -87,7 +97,7 @@ fn below_level_3_nothing_about_policies_is_written() {
         }
         _ => None,
     });
-    assert_eq!(refusals.collect::<Vec<_>>(), [Code::NotSupported; 2]);
+    assert_eq!(refusals.collect::<Vec<_>>(), [Code::NotSupported; 4]);
     let written: Vec<u8> = out.steps.iter().flat_map(|step| step.payload.clone()).collect();
     assert!(
         written.windows(8).any(|it| it == b"capacity") && !written.windows(11).any(|it| it == b"inheritance")

@@ -171,7 +171,9 @@ impl Intake<'_> {
             Err(refusal) if refusal.code == Code::LimitReached && home::is_returning(&carried.path) => {
                 Err(refusal)
             }
-            Err(refusal) if refusal.code == Code::QType => self.take_for_alias(message, carried, &refusal),
+            Err(refusal) if refusal.code == Code::QType => {
+                self.take_for_alias(message, carried, digest, &refusal)
+            }
             Err(refusal) => self.take_dead(message, carried, &refusal),
         };
         taken.map_err(Stop::Refused)?;
@@ -512,6 +514,7 @@ impl Intake<'_> {
         &mut self,
         message: Incoming,
         carried: Carried,
+        digest: Option<u64>,
         refusal: &Refusal,
     ) -> Result<(), Refusal> {
         let Some(topic) = redirect::topic_behind_alias(self.state(), &carried) else {
@@ -519,6 +522,10 @@ impl Intake<'_> {
         };
         if let Err(refusal) = self.state().check_bringing(self.conn, &Subject::Topic(topic.clone())) {
             return self.take_dead(message, carried, &refusal);
+        }
+        if digest.is_some_and(|digest| self.state().links.foreign.has(digest)) {
+            self.broker.storage.state.links.count_repeat(self.conn, self.inflow);
+            return Ok(());
         }
         let log = self.broker.storage.topic_log();
         let transit =
@@ -531,6 +538,10 @@ impl Intake<'_> {
             publish::publish_to_topic(self.broker, &topic, event.body, &Facts::of(&event), extra, false);
         let taken = published.or_else(|refusal| self.dead_letter(&event, log, &refusal));
         self.broker.storage.state.bodies.release(event.body, false);
+        if let Some(digest) = digest.filter(|_| taken.is_ok()) {
+            let source = foreign::source_of(self.state(), self.conn);
+            foreign::note_taken(&mut self.broker.storage, source, digest, self.is_stored);
+        }
         taken
     }
 
