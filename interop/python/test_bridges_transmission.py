@@ -52,6 +52,17 @@ def test_a_missing_queue_holds_up_no_other_and_its_message_can_be_retried(sites)
     assert far.connect().receiver("MISSING").accept(1) == ["waits"]
 
 
+def test_a_queue_name_does_not_become_address_syntax_at_the_server(sites):
+    near, far = sites
+    far.queues("A")
+    define(near, far.url, send=[{"from": "*@OLD"}])
+    client = near.connect()
+    for name in ("A%3Fpriority=9", "A%40far", "%2541", "A"):
+        client.sender(f"{name}@OLD").send(name, durable=True)
+    eventually(lambda: near.depths("queue:OLD", "queue:DLQ"), [0, 3])
+    assert [message.body for message in far.connect().receiver("A").drain()] == ["A"]
+
+
 def test_a_rule_without_a_transmission_queue_says_what_to_define(sites):
     near, far = sites
     define(near, far.url, send=[{"from": "*@OTHER"}])

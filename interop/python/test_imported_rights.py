@@ -113,6 +113,31 @@ DEFINE CHANNEL(SPOKE.HUB) CHLTYPE(SDR) CONNAME('127.0.0.1({hub.amqp_port})') XMI
     proves("IMP-13")
 
 
+def test_connecting_and_addressing_another_queue_manager_need_their_own_authority(make_broker):
+    broker = make_broker(start=False)
+    report = import_into(broker, "mqsc", """
+DEFINE QLOCAL(PAY) BOTHRESH(3) BOQNAME(REMOTE)
+DEFINE QLOCAL(OLD) USAGE(XMITQ)
+DEFINE QREMOTE(REMOTE) RNAME(R) RQMNAME(OLD)
+SET AUTHREC PRINCIPAL('app') OBJTYPE(QMGR) AUTHRMV(ALL)
+SET AUTHREC PRINCIPAL('app') OBJTYPE(QMGR) AUTHADD(CONNECT)
+SET AUTHREC PRINCIPAL('gone') OBJTYPE(QMGR) AUTHRMV(ALL)
+SET AUTHREC PROFILE('PAY') PRINCIPAL('gone') OBJTYPE(QUEUE) AUTHADD(PUT)
+SET AUTHREC PROFILE('PAY') PRINCIPAL('app') OBJTYPE(QUEUE) AUTHADD(PUT)
+SET AUTHREC PROFILE('REMOTE') PRINCIPAL('app') OBJTYPE(QUEUE) AUTHADD(PUT)
+SET AUTHREC PROFILE('OLD') PRINCIPAL('relay') OBJTYPE(QUEUE) AUTHADD(PUT)
+""")
+    assert "takes another local queue" in report
+    add_users(broker, "app", "gone", "relay")
+    app = connect(broker.start(), "app")
+    for client, address in [(app, "PAY"), (app, "REMOTE"), (connect(broker, "relay"), "ANY@OLD")]:
+        client.sender(address).send("x")
+    for refused in (lambda: app.sender("PAY@OLD"), lambda: connect(broker, "gone")):
+        with pytest.raises(Refused):
+            refused()
+    assert broker.depths("queue:PAY", "queue:OLD") == [1, 2]
+
+
 def test_the_acls_of_a_realm(make_broker):
     def store(kind, name, *entries):
         acl = "".join(f"<{kind}ACLEntry {entry}/>" for entry in entries)

@@ -7,6 +7,16 @@ use std::collections::VecDeque;
 /// Links that one rule keeps attached.
 const MAX_LINKS: usize = 32;
 
+/// Whether every server takes a name for one queue of that name. Otherwise a sender could reach a queue, topic or broker for which
+/// it has no permission, by options, prefixes, lists or percent-encoding in the name.
+pub(crate) fn is_plain_name(name: &str) -> bool {
+    let is_escape =
+        |rest: &str| rest.get(..2).is_some_and(|it| it.bytes().all(|digit| digit.is_ascii_hexdigit()));
+    !name.starts_with('/')
+        && name.chars().all(|c| c.is_alphanumeric() || "._-/%".contains(c))
+        && !name.split('%').skip(1).any(is_escape)
+}
+
 /// The state of one such rule.
 #[derive(Debug, Default)]
 pub(crate) struct Addressed {

@@ -1,6 +1,6 @@
 //! AMQP 1.0 in the client's role. Each flow has a session of its own, because some servers end the session of a link that fails.
 
-use crate::addressed::Addressed;
+use crate::addressed::{self, Addressed};
 use crate::setup::Setup;
 use crate::wire::{Failure, Heard, Loss, Outcome, Receipt, Ticket, Wire};
 use bytes::{Bytes, BytesMut};
@@ -240,6 +240,13 @@ impl Amqp {
 
     /// Sends a message of a transmission queue to its own queue at the server; false if it has to wait.
     fn send_addressed(&mut self, flow: usize, delivery: &Delivery, to: &Destination) -> bool {
+        if !addressed::is_plain_name(&to.store) {
+            let reason =
+                "the queue name has characters that the server could read as address syntax".to_owned();
+            self.events.push(Heard::Outcome(flow, delivery.tag, Outcome::Failed(Failure::Invalid, reason)));
+            self.addressed.entry(flow).or_default().is_blocked = false;
+            return true;
+        }
         let address = rule_of(&self.setup, flow).0.target_for(&to.store);
         let is_done = match self.slot_for(flow, &address) {
             Ok(None) => false,

@@ -60,6 +60,7 @@ pub(super) fn broker(mut table: Table<'_>, config: &mut Config) {
     broker.compatibility = compatibility(&mut table);
     set(&mut broker.routing, table.word("routing"));
     set(&mut broker.use_advertised, table.boolean("use_advertised"));
+    set(&mut broker.xmitq_permissions, table.boolean("xmitq_permissions"));
     set(&mut broker.arrival_rename, table.word("arrival_rename"));
     set(&mut broker.max_hops, table.integer("max_hops", 1..=64));
     set(&mut broker.max_transit_queues, table.integer("max_transit_queues", 0..=1_000_000));

@@ -442,6 +442,15 @@ impl State {
             Place::Away { queue, broker, .. } if replies::is_temporary(&queue) => {
                 self.temporary_subject(&queue, Some(address.broker.as_ref().unwrap_or(&broker)))
             }
+            Place::Away { xmitq, .. }
+                if self.settings.xmitq_permissions
+                    && address
+                        .broker
+                        .as_deref()
+                        .is_some_and(|it| !it.is_empty() && !Tables::is_own(self, it)) =>
+            {
+                Subject::Queue(xmitq)
+            }
             Place::Channel(topic) | Place::Topic(topic) | Place::Make(Kind::Topic | Kind::Channel, topic) => {
                 Subject::Topic(topic)
             }

@@ -144,9 +144,13 @@ impl Importer {
         queue.redelivery.max_delivery_attempts = threshold.filter(|threshold| *threshold > 0).unwrap_or(-1);
         // IBM MQ also backs out a message whose listener throws.
         queue.count_released = queue.redelivery.max_delivery_attempts > 0;
-        let own = object.name.clone();
-        if let Some(letters) = self.value(object, "BOQNAME", Fate::Taken, "dead_letter_queue") {
-            queue.redelivery.dead_letter_queue = Some(letters).filter(|letters| *letters != own);
+        let backout = object.text("BOQNAME");
+        if backout == object.name || self.queues.get(backout).is_some_and(|kind| *kind != "QLOCAL") {
+            let note = "dead_letter_queue takes another local queue: the messages go to the broker's dead-letter queue";
+            self.value(object, "BOQNAME", Fate::Missing, note);
+        } else {
+            queue.redelivery.dead_letter_queue =
+                self.value(object, "BOQNAME", Fate::Taken, "dead_letter_queue");
         }
         if let Some(order) = self.value(object, "MSGDLVSQ", Fate::Taken, "max_priority") {
             queue.max_priority = if order == "FIFO" { 0 } else { 9 };

@@ -7,7 +7,7 @@ use super::Importer;
 use super::objects::whole;
 use super::script::Command;
 use crate::Fate;
-use crate::document::group_name;
+use crate::document::{Head, group_name};
 use postroad_model::definition::{AuthoritySettings, BASE_TOPIC, Right};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -111,6 +111,10 @@ impl Importer {
             let (fate, note) = self.record(command, &mut records);
             whole(&mut self.accountant, command, fate, note);
         }
+        if !records.is_empty() {
+            self.out.table(Head::Broker).set("xmitq_permissions", true);
+        }
+        self.deny_connect(commands);
         let mut people: BTreeMap<_, BTreeMap<String, (Vec<Right>, &Command)>> = BTreeMap::new();
         for (Profile { who, is_topic, name, .. }, (held, command)) in records {
             let given = RIGHTS.iter().filter(|(_, needed)| needed.iter().all(|one| held.contains(one)));
@@ -160,6 +164,24 @@ impl Importer {
         }
     }
 
+    /// Denies `connect` to each principal whose record for the queue manager ends without it.
+    fn deny_connect(&mut self, commands: &[Command]) {
+        let names_connect = |list| items(list).any(|word| matches!(word, "CONNECT" | "ALLMQI" | "ALL"));
+        let mut may_connect: BTreeMap<&str, bool> = BTreeMap::new();
+        for command in commands.iter().filter(|command| command.value("OBJTYPE") == "QMGR") {
+            let held = may_connect.entry(command.value("PRINCIPAL")).or_default();
+            *held &= command.verb != "DELETE" && !names_connect(command.value("AUTHRMV"));
+            *held |= names_connect(command.value("AUTHADD"));
+        }
+        for (principal, _) in
+            may_connect.into_iter().filter(|(name, may)| !may && !matches!(*name, "" | "mqm"))
+        {
+            for holder in self.users.holders(principal, self.directory.is_some()) {
+                self.out.connect(&holder, false);
+            }
+        }
+    }
+
     /// Applies one command, and gives its fate.
     fn record<'s>(&self, command: &'s Command, records: &mut Records<'s>) -> (Fate, &'static str) {
         let (name, kind) = (command.value("PROFILE"), command.value("OBJTYPE"));
@@ -171,7 +193,10 @@ impl Importer {
         };
         let is_topic = kind == "TOPIC";
         if kind == "QMGR" {
-            return (Fate::Changed, "every user may connect; put administrators into the group 'admin'");
+            return (
+                Fate::Changed,
+                "a principal without CONNECT is denied 'connect', even if its group has it; put administrators into the group 'admin'",
+            );
         } else if name.starts_with("SYSTEM.") && name != BASE_TOPIC && !self.queues.contains_key(name) {
             return (Fate::Needless, "an object of IBM MQ itself");
         } else if !(is_topic || kind == "QUEUE") || name.starts_with('@') {

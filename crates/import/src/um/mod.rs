@@ -307,7 +307,9 @@ impl Importer<'_> {
             settings.capacity = capacity;
             reading.attribute(element, "capacity", Fate::Taken, "capacity");
         }
-        reading.attribute(element, "EID", Fate::Needless, "event ids begin at 1");
+        let has_events = element.attribute("EID").is_some_and(|id| id != "0" && id != "-1");
+        let fate = if has_events { Fate::Changed } else { Fate::Needless };
+        reading.attribute(element, "EID", fate, "event ids begin at 1, unless you set first_event_id");
         let (fate, note) = if reading.flag(element, "clusterWide") == Some(true) {
             (
                 Fate::Changed,
