@@ -20,7 +20,7 @@ BEANS = """<beans xmlns="http://www.springframework.org/schema/beans" xmlns:xsi=
   xsi:schemaLocation="http://www.springframework.org/schema/beans http://www.springframework.org/schema/beans/spring-beans.xsd
   http://activemq.apache.org/schema/core http://activemq.apache.org/schema/core/activemq-core.xsd">{}</beans>"""
 BROKER = """
-<broker xmlns="http://activemq.apache.org/schema/core" id="{name}" brokerName="{name}" brokerId="{name}" useJmx="false">
+<broker xmlns="http://activemq.apache.org/schema/core" id="{name}" brokerName="{name}" brokerId="{name}" useJmx="false" {attributes}>
   {policy}
   <networkConnectors>{connectors}</networkConnectors>
   <persistenceAdapter><kahaDB directory="kahadb-{name}" journalMaxFileLength="1mb"/></persistenceAdapter>
@@ -54,7 +54,8 @@ def connector(port, name="NC", inside="", retry_ms=200, place="tcp://127.0.0.1",
 class ActiveMq:
     """The description of an ActiveMQ broker. A `Jvm` runs it."""
 
-    def __init__(self, name, policy="", plugins="", options="", login=None):
+    def __init__(self, name, policy="", plugins="", options="", login=None, attributes=""):
+        self.attributes = attributes
         self.name, self.policy, self.plugins, self.options, self.login = name, policy, plugins, options, login or {}
         self.port, self.stomp_port = free_ports(2)
         self.connectors = self.transports = ""

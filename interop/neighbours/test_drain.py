@@ -9,7 +9,7 @@ from sites import ActiveMq, Jvm, Postroad, await_way, connector, leave, numbered
 
 
 def test_a_backlog_arrives_once_and_in_order_although_the_command_is_killed(tmp_path_factory, stack, at, monkeypatch):
-    old, neighbour = ActiveMq("old"), Postroad(tmp_path_factory.mktemp("far"), "far")
+    old, neighbour = ActiveMq("old", attributes='schedulerSupport="true"'), Postroad(tmp_path_factory.mktemp("far"), "far")
     new = Postroad(tmp_path_factory.mktemp("old"), "old", '[[user]]\nname = "root"\npassword = "r"\n')
     new.login, new.api.login = {"user": "root", "password": "r"}, ("root", "r")
     monkeypatch.setenv("POSTROAD_USER", "root")
@@ -46,6 +46,8 @@ def test_a_backlog_arrives_once_and_in_order_although_the_command_is_killed(tmp_
     send(producer, "/topic/NEWS.EU", news[10:])
     send_blob(old, "orders", "file:/blob")
     send(producer, "/queue/orders", orders)
+    send(producer, "/queue/reminders", ["tomorrow"], AMQ_SCHEDULED_DELAY="86400000")
+    send(producer, "/queue/ticks", ["tick"], AMQ_SCHEDULED_PERIOD="500", AMQ_SCHEDULED_REPEAT="1000")
     jvm.kill()
     old.connectors = ""
     jvm.start()
@@ -78,6 +80,9 @@ def test_a_backlog_arrives_once_and_in_order_although_the_command_is_killed(tmp_
     assert second.returncode == 0, second.stdout + second.stderr
     assert "Scheduled messages" in second.stdout
     assert new.cli(*command).stdout.splitlines()[-1].startswith("0 messages moved")
+
+    assert [new.show("queues", queue)["scheduled"] for queue in ("reminders", "ticks")] == [1, 1]
+    assert new.depth("reminders", "queues") == 0
 
     new.arguments = []
     new.restart("stop")

@@ -12,8 +12,8 @@ from generator import Generator, generate
 from judge import judge, shrink
 from scenario import Scenario
 
-# The later seeds add the rare features.
-SEEDS = [*range(1, 7), 44, 81, 106, 294]
+# Few and short seeds that together use every agreed feature.
+SEEDS = [38, 107, 146, 187, 215, 298, 316, 321]
 SCENARIOS = {file.stem: Scenario.load(file) for file in sorted(pathlib.Path(__file__).parent.glob("scenarios/*.json"))}
 SCENARIOS.update({f"seed-{seed}": generate(seed, AGREED) for seed in SEEDS})
 # A run mostly waits.

@@ -13,7 +13,7 @@ import subprocess
 import proton
 import pytest
 
-from harness import eventually, symbol
+from harness import Client, eventually, symbol
 from harness.broker import BEFORE, BEFORE_VERSION, BINARY, ROOT
 from harness.openwire import echo_text
 from harness.ports import free_ports
@@ -242,6 +242,34 @@ def the_shift_of_a_delayed_messages_expiry_time(make):
     return int(program.receive().headers["expires"]) - expires
 
 
+@probe("virtual-topic-rule", before=["direct"], after=["copy", "direct"])
+def a_virtual_topics_queue_before_its_first_consumer(make):
+    broker = make()
+    queue = "Consumer.audit.VirtualTopic.orders"
+    broker.queues(queue)
+    client = broker.connect()
+    client.sender("VirtualTopic.orders", capability="topic").send("copy", durable=True)
+    client.sender(queue).send("direct", durable=True)
+    return [message.body for message in client.receiver(queue).drain()]
+
+
+@probe("network-wildcards", before=["ORD.known"], after=["ORD.known", "ORD.new"])
+def a_queue_wildcard_beside_a_linked_broker(make):
+    (port,) = free_ports(1)
+    listener = f'[[listener]]\nprotocol = "amqp"\naddress = "127.0.0.1:{port}"\ndialect = "activemq"\n'
+    far, near = make(name="far"), make(name="near", config=listener + "[auto_create]\nenabled = true\n")
+    near.queues("ORD.known")
+    far.queues("ORD.new", "ORD.known")
+    far.api.must("PUT", "links", "near", body={"address": [near.url]})
+    with Client(port) as client:
+        receiver = client.receiver("ORD.>", capability="queue", credit=5)
+        # The second round trip follows the far broker's reply to the wildcard.
+        for _ in range(2):
+            far.connect().sender("ORD.known").send("order")
+            receiver.accept(1)
+        return [queue for queue in ("ORD.known", "ORD.new") if near.api.call("GET", "queues", queue).status == 200]
+
+
 @probe("reload-needs-restart", before=0, after=1)
 def a_reload_of_a_setting_that_needs_a_restart(make):
     broker = make()
@@ -311,8 +339,8 @@ def test_each_documented_behaviour_has_a_probe():
 
 
 def is_available(row):
-    """Release 0.2 has no OpenWire."""
-    return not (row.startswith("openwire-") and "POSTROAD_BEFORE" in os.environ and BEFORE_VERSION == "0.2")
+    """Release 0.2 has no OpenWire, and no queue wildcards."""
+    return not (row.startswith(("openwire-", "network-wildcards")) and "POSTROAD_BEFORE" in os.environ and BEFORE_VERSION == "0.2")
 
 
 @pytest.mark.parametrize("name", [name for name, (row, *_) in PROBES.items() if is_available(row)])

@@ -99,7 +99,7 @@ def test_the_preset_has_the_settings_of_the_imported_stock_file(tmp_path):
     by_address = [{it["address"]: it for it in file.pop("listener")} for file in (imported, preset)]
     assert by_address[0] == by_address[1] and imported["defaults"] == preset["defaults"]
     for title, table in imported.items():
-        assert table.items() <= preset[title].items(), title
+        assert (table == preset[title]) if isinstance(table, list) else (table.items() <= preset[title].items()), title
     proves("CFG-8")
 
 
@@ -112,7 +112,7 @@ def test_variables_set_a_preset_a_user_and_the_listeners(make_broker, monkeypatc
     broker.api.login = ("test", "secret")
     assert broker.cli("send", "orders", "x").returncode == 0
     queue = broker.show("queues", "orders")
-    assert (queue["max_delivery_attempts"], queue["max_priority"], queue["expiry_queue"]) == (7, 0, "ActiveMQ.DLQ")
+    assert (queue["max_delivery_attempts"], queue["max_priority"], queue["expiry_queue"]) == (-1, 0, "ActiveMQ.DLQ")
     assert broker.cli("config", "diff").stdout.strip() == SAME
     exported = broker.cli("config", "export").stdout
     broker.stop()

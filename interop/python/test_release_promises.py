@@ -108,6 +108,18 @@ def test_a_cluster_goes_on_with_the_folders_of_its_members(kept, make_broker):
 
 
 @pytest.mark.parametrize("kept", [kept for kept in KEPT if VERSIONS[kept.name] >= "0.3"], ids=lambda kept: kept.name)
+def test_a_rule_takes_over_the_stored_subscription_of_a_virtual_topic(kept, make_broker):
+    c, _ = sites_0_3.make_sites(make_broker)
+    c.config.write_text(c.config.read_text() + "\n[[virtual_topic]]\n")
+    start_from(kept, "folder", c)
+    client = c.connect()
+    client.sender("VirtualTopic.orders", capability="topic").send("VirtualTopic.orders 3", durable=True)
+    client.sender(sites_0_3.VIRTUAL_QUEUE, capability="queue").send("last", durable=True)
+    received = client.receiver(sites_0_3.VIRTUAL_QUEUE, capability="queue").drain()
+    assert sorted(message.body for message in received) == [*(f"VirtualTopic.orders {part}" for part in [1, 2, 3]), "last"]
+
+
+@pytest.mark.parametrize("kept", [kept for kept in KEPT if VERSIONS[kept.name] >= "0.3"], ids=lambda kept: kept.name)
 @pytest.mark.parametrize("source", ["folder", "backup"])
 def test_transactions_bridges_virtual_topics_and_network_subscriptions_are_kept(kept, source, make_broker):
     c, d = sites_0_3.make_sites(make_broker)

@@ -414,7 +414,10 @@ impl ProtocolAdapter for Adapter {
                 self.producer_opened(link, producer, credit, commands);
             }
             Effect::ProducerCredit { link, limit, .. } => self.producer_credit(link, limit, commands),
-            Effect::ConsumerOpened { link, consumer, .. } => self.consumer_opened(link, consumer, commands),
+            Effect::ConsumerOpened { link, consumer, resolved, .. } => {
+                self.apply_default_prefetch(link, resolved.default_prefetch);
+                self.consumer_opened(link, consumer, commands);
+            }
             Effect::Seen { link, sightings, .. } => self.seen(link, sightings),
             Effect::Drained { link, .. } => self.drained(link, commands),
             Effect::LinkClosed { link, .. } | Effect::SubscriptionDeleted { link, .. } => {

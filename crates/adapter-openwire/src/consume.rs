@@ -48,6 +48,8 @@ pub(crate) struct Consumer {
     /// Waits until it is open.
     reply: Reply,
     pub(crate) prefetch: u64,
+    /// What its queue has in place of the client's default.
+    pub(crate) default_prefetch: Option<u32>,
     pub(crate) is_browser: bool,
     pub(crate) pull: Option<Pull>,
     /// Deliveries without an outcome, by their numbers on the connection.
@@ -144,6 +146,7 @@ impl Adapter {
             key: None,
             reply: info.head.into(),
             prefetch: u64::try_from(info.prefetch).unwrap_or(0),
+            default_prefetch: None,
             is_browser: info.browser,
             pull: None,
             open: BTreeMap::new(),

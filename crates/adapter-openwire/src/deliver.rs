@@ -8,6 +8,9 @@ use crate::message::{delivered, identity};
 use postroad_engine_api::{Command, Delivery, LinkNo};
 use postroad_openwire::{ConsumerControl, MessageDispatch, MessagePull, Structure};
 
+/// The prefetch that ActiveMQ's clients have for queues by default.
+const CLIENT_PREFETCH: u64 = 1_000;
+
 /// A consumer without prefetch waits for one message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Pull {
@@ -84,6 +87,26 @@ impl Adapter {
         Ok(Progress::Done)
     }
 
+    /// Gives a queue consumer that has the client's default prefetch that of its queue (POL-13). The client must know it, because it
+    /// asks for more when half of it is used.
+    pub(crate) fn apply_default_prefetch(&mut self, link: LinkNo, prefetch: Option<u32>) {
+        let Some(consumer) = self.consumers.all.get_mut(&link) else { return };
+        let is_for_queues = !consumer.is_browser && consumer.destinations.iter().all(|it| !it.is_topic);
+        consumer.default_prefetch = prefetch.filter(|_| is_for_queues);
+        let Some(prefetch) = consumer.default_prefetch.filter(|_| consumer.prefetch == CLIENT_PREFETCH)
+        else {
+            return;
+        };
+        consumer.prefetch = prefetch.into();
+        let (destination, consumer) = (consumer.destinations.first().cloned(), Some(consumer.id.clone()));
+        self.send(ConsumerControl {
+            destination,
+            consumer,
+            prefetch: prefetch.cast_signed(),
+            ..ConsumerControl::default()
+        });
+    }
+
     /// A client that has failed over restores its consumers without prefetch, and raises it when it is ready.
     pub(crate) fn on_control(
         &mut self,
@@ -92,6 +115,8 @@ impl Adapter {
     ) -> Result<Progress, Fault> {
         if let Some((link, consumer)) = self.consumers.named(control.consumer.as_ref())? {
             consumer.prefetch = u64::try_from(control.prefetch).unwrap_or(0);
+            let default_prefetch = consumer.default_prefetch;
+            self.apply_default_prefetch(link, default_prefetch);
             self.set_pull(link, None);
             self.give_credit(link, commands);
         }

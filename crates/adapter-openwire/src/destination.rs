@@ -56,7 +56,7 @@ pub fn other_meaning(address: &str) -> Option<String> {
         _ if is_pattern(name) => {
             "a consumer takes from all that match, and a send is refused (OW-13, OW-19)".to_owned()
         }
-        Some(topic) => format!("its first consumer makes the topic {topic} fill this queue (OW-14)"),
+        Some(topic) => format!("the virtual topic {topic} fills this queue (VT-1)"),
         None if name == DEAD_LETTERS => {
             "this is the broker's dead-letter queue, unless the file defines this name (OW-3)".to_owned()
         }

@@ -6,8 +6,9 @@ use crate::message::Stored;
 use bytes::BytesMut;
 use postroad_engine_api::{Backlog, Drained};
 use postroad_model::compatibility::Compatibility;
+use postroad_model::id::digest;
 use postroad_model::refusal::{Code, Refusal};
-use postroad_openwire::Structure;
+use postroad_openwire::{Destination, Message, Primitive, Structure};
 
 /// Converts a backlog and its messages, which are frames one after the other. A compressed one may grow to `max_message` bytes.
 ///
@@ -35,9 +36,16 @@ pub fn drained(
     while !frames.is_empty() {
         let frame =
             postroad_openwire::decode(&mut frames, usize::MAX).map_err(|error| bad(error.to_string()))?;
-        let Some(Structure::Message(kind, message)) = frame else {
+        let Some(Structure::Message(kind, mut message)) = frame else {
             return Err(bad("a frame is no whole message".to_owned()));
         };
+        if let Backlog::Scheduled { name, is_topic } = &backlog {
+            restore_job(
+                &mut message,
+                Destination { name: name.clone(), is_topic: *is_topic, is_temporary: false },
+            );
+        }
+        let job = job_of(&message);
         let (Some(to), Some(id)) = (&message.destination, &message.id) else {
             return Err(bad("a message has no destination or no id".to_owned()));
         };
@@ -47,6 +55,10 @@ pub fn drained(
                 digest_of(&message, id, &format!("drain\n{client}\n{name}"))
             }
             Backlog::Neighbour { name, .. } => digest_of(&message, id, &format!("drain\n\n\n{name}")),
+            Backlog::Scheduled { name, is_topic } => {
+                let job = job.ok_or_else(|| bad("a scheduled message has no job id".to_owned()))?;
+                digest(&[&job.to_be_bytes(), name.as_bytes(), &[u8::from(*is_topic)]])
+            }
         };
         let passed: Vec<String> = ids_of(message.broker_path.as_ref()).collect();
         let stored = Stored::of(kind, &message, config)
@@ -58,9 +70,13 @@ pub fn drained(
                 Some(fault.text),
             ),
         };
+        let (sent, message) =
+            (u64::try_from(message.timestamp).unwrap_or(0), converted.map_err(|fault| bad(fault.text))?);
         messages.push(Drained {
             digest,
-            message: converted.map_err(|fault| bad(fault.text))?,
+            job: job.filter(|_| message.repeat.is_none()),
+            sent,
+            message,
             passed,
             unusable,
         });
@@ -69,4 +85,19 @@ pub fn drained(
         *topic = filter_of(topic);
     }
     Ok((backlog, messages))
+}
+
+/// The scheduler lists a job as a non-persistent advisory. Its own persistence and type are not known.
+fn restore_job(listed: &mut Message, to: Destination) {
+    (listed.destination, listed.original_destination) = (Some(to), None);
+    (listed.persistent, listed.jms_type) = (true, None);
+}
+
+/// The digest of the job that a message belongs to.
+fn job_of(message: &Message) -> Option<u64> {
+    let properties = postroad_openwire::decode_map(message.properties.as_ref()?).ok()?;
+    properties.iter().find_map(|property| match property {
+        (name, Primitive::String(id)) if name == "scheduledJobId" => Some(digest(&[b"job", id.as_bytes()])),
+        _ => None,
+    })
 }

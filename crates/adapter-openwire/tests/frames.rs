@@ -116,7 +116,11 @@ fn remove(object: impl Into<Structure>) -> Structure {
 
 impl World {
     fn new() -> Self {
-        let settings = BrokerSettings { auto_create_queues: vec![">".into()], ..BrokerSettings::default() };
+        Self::with(BrokerSettings::default())
+    }
+
+    fn with(settings: BrokerSettings) -> Self {
+        let settings = BrokerSettings { auto_create_queues: vec![">".into()], ..settings };
         let mut engine = Engine::new(settings, [1; 16]);
         engine.recovered(false);
         engine.bootstrap(NOW.wall);
@@ -457,6 +461,17 @@ fn a_topic_that_a_wildcard_of_its_consumer_has_too_arrives_once() {
     }
     let names: Vec<_> = world.delivered.iter().map(|message| message.destination.clone()).collect();
     assert_eq!(names, [topic("OV.a"), topic("B")]);
+}
+
+#[test]
+fn only_a_consumer_with_the_default_prefetch_gets_that_of_its_queue() {
+    let mut settings = BrokerSettings::default();
+    settings.defaults.queue.default_prefetch = Some(1);
+    let mut world = World::with(settings);
+    world.say(&[send(message("a", 1)), send(message("a", 2)), send(message("a", 3))]);
+    assert_eq!(world.say(&[consumer(1, "a", 1_000).into()]), ["ConsumerControl", "Response", "message"]);
+    assert_eq!(world.say(&[consumer(2, "a", 999).into()]), ["Response", "message", "message"]);
+    postroad_testkit::proves("POL-13");
 }
 
 #[test]

@@ -33,6 +33,13 @@ pub enum Backlog {
         /// The topic, or topics with wildcards.
         topic: String,
     },
+    /// Jobs of the scheduler for one destination, as its management topic lists them.
+    Scheduled {
+        /// The queue or topic.
+        name: String,
+        /// True for a topic.
+        is_topic: bool,
+    },
 }
 
 /// One message of a backlog.
@@ -40,6 +47,11 @@ pub enum Backlog {
 pub struct Drained {
     /// The digest by which it is known when it comes again.
     pub digest: u64,
+    /// The digest of the job, for a job with one delivery, and for a message that any job has delivered. The old broker may deliver
+    /// a job that has moved already.
+    pub job: Option<u64>,
+    /// When it was sent, in milliseconds since 1970; 0 if its sender did not say.
+    pub sent: u64,
     /// The message. Its `to` is its queue or topic.
     pub message: Incoming,
     /// The brokers that it has passed, by ActiveMQ's ids.

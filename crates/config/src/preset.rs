@@ -43,16 +43,21 @@ impl Preset {
                 "defaults": { "queue": { "redelivery_delay": "1s", "redelivery_multiplier": 2.0, "max_redelivery_delay": "1m" } },
             }),
             Self::ActiveMq => json!({
-                "broker": { "compatibility": "0.4", "dead_letter_queue": "ActiveMQ.DLQ" },
+                "broker": { "compatibility": "0.4", "dead_letter_queue": "ActiveMQ.DLQ", "reply_routing": "demand" },
                 "auto_create": { "enabled": true, "delete_after": "0s" },
                 "limits": { "max_pending": 1000 },
                 "defaults": {
                     "queue": {
-                        "expiry_queue": "ActiveMQ.DLQ", "max_delivery_attempts": 7, "max_priority": 0,
+                        "expiry_queue": "ActiveMQ.DLQ", "max_delivery_attempts": -1, "max_priority": 0,
+                        "discard_non_persistent": true,
                         "redelivery_delay": null, "redelivery_multiplier": null, "max_redelivery_delay": null,
                     },
                     "channel": { "retention": "interest" },
                 },
+                "policy": [
+                    { "topic": "#", "discard_non_persistent": true, "expiry_queue": "ActiveMQ.DLQ", "max_delivery_attempts": -1 },
+                ],
+                "virtual_topic": [{ "topic": "VirtualTopic.>", "prefix": "Consumer.*.", "needs_topic_permission": false }],
                 "listener": [
                     { "protocol": "amqp", "address": "127.0.0.1:5672", "dialect": "activemq" },
                     { "protocol": "http", "address": "127.0.0.1:8161" },

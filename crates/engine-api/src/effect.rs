@@ -144,6 +144,8 @@ pub struct Resolved {
     pub is_temporary: bool,
     /// The largest message taken, in bytes.
     pub max_message_size: u64,
+    /// The prefetch for a consumer whose client has not chosen one.
+    pub default_prefetch: Option<u32>,
 }
 
 /// A message whose bytes are to be read back.

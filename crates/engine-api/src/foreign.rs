@@ -23,13 +23,6 @@ pub enum ForeignNews {
         /// False if it has ended.
         exists: bool,
     },
-    /// A queue of a virtual topic has a consumer there (OW-14).
-    VirtualTopic {
-        /// The queue.
-        queue: String,
-        /// The topic that fills it.
-        topic: String,
-    },
 }
 
 /// Facts about a message from ActiveMQ.

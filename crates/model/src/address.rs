@@ -197,7 +197,8 @@ fn bad(whole: &str, why: &str) -> Refusal {
 }
 
 /// Decodes `%HH`; a `%` that two hex digits do not follow is itself (ADR-5).
-pub(crate) fn unescape(text: &str) -> String {
+#[must_use]
+pub fn unescape(text: &str) -> String {
     if !text.contains('%') {
         return text.to_owned();
     }

@@ -15,6 +15,8 @@ use postroad_amqp_codec::message::{
 
 /// Everything that the broker adds to a message has this prefix.
 const OWN_PREFIX: &str = "x-opt-postroad-";
+/// Marks a message that the broker delivers again after a rejection. Its value is the delay in milliseconds (POL-10).
+pub const REDELIVERY_DELAY: &str = "x-opt-redelivery-delay";
 /// The broker's annotations that clients may set.
 const CLIENTS_MAY_SET: [&str; 2] = [report::ANNOTATION, RETAIN];
 /// The publication stays, for whoever subscribes later (RP-2).

@@ -186,6 +186,16 @@ behaviours! {
         before: "The first consumer of a `serial` named object gets all events, as with `priority`.",
         after: "The consumers of a `serial` named object take turns, with one unacknowledged event among them.",
     }
+    VirtualTopicRule("virtual-topic-rule", V0_4, Scope::AllListeners) {
+        before: "Without `[[virtual_topic]]`, a queue `Consumer.NAME.VirtualTopic.TOPIC` gets publications from its first consumer on. \
+            Each broker that has had a consumer makes its own copies, and the topic crosses links.",
+        after: "Without `[[virtual_topic]]`, the default rule applies: such a queue gets publications as soon as it exists, and each \
+            reader needs `receive` on the topic. The entry broker makes one copy, so links must let the queue cross.",
+    }
+    NetworkWildcards("network-wildcards", V0_4, Scope::SharedQueues) {
+        before: "A consumer with a queue wildcard reads only queues that exist at its own broker.",
+        after: "Such a consumer also gets the messages of matching queues at linked brokers. These queues are auto-created at its broker.",
+    }
     ReloadNeedsRestart("reload-needs-restart", V0_4, Scope::CommandLine) {
         before: "`config reload` names the changes that need a restart, and exits with 0.",
         after: "`config reload` names the changes that need a restart, and exits with 1.",

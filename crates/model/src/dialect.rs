@@ -50,6 +50,18 @@ pub fn is_queue_of_topic(queue: &str, topic: &str) -> bool {
         && !has_wildcards(topic)
 }
 
+/// The topic or topic filter for the part of a queue's name behind the prefix of a virtual topic.
+#[must_use]
+pub fn topics_of_name(name: &str) -> String {
+    if is_pattern(name) { format!("{DOTTED}{}", escaped_topic(name)) } else { escaped_topic(name) }
+}
+
+/// The stored name of the queue that has a stored prefix, and then a topic or a pattern of topics as a client writes it.
+#[must_use]
+pub fn queue_of_prefix(prefix: &str, topic: &str) -> String {
+    format!("{prefix}{}", escaped_queue(topic))
+}
+
 /// The names between the commas of a composite destination, each once.
 ///
 /// # Errors
@@ -267,7 +279,7 @@ impl Names {
             return self.destination(&topic_of_artemis(name)?, Some(Kind::Topic));
         }
         let name = without_artemis_wildcard(name)?;
-        if is_pattern(&name) && virtual_topic(&name).is_some() {
+        if is_pattern(&name) && virtual_topic(&name).is_some_and(|topic| !is_pattern(topic)) {
             return Err(no_wildcards(&name));
         }
         self.destination(&name, kind)
@@ -287,10 +299,7 @@ impl Names {
         if !is_pattern(name) {
             return Address::parse(name, kind).map(|address| self.queue(address));
         }
-        if name.len() > MAX_NAME_BYTES
-            || name.contains(['@', '?'])
-            || virtual_topic(name).is_some_and(is_pattern)
-        {
+        if name.len() > MAX_NAME_BYTES || name.contains(['@', '?']) {
             return Err(no_wildcards(name));
         }
         let address = Address { kind: Some(Kind::Queue), name: queue_pattern(name), ..Address::default() };
@@ -358,13 +367,7 @@ fn topic_of_artemis(name: &str) -> Result<String, Refusal> {
 
 /// The topic or filter for a name. Wildcards between slashes keep their meaning.
 fn topics(name: &str) -> String {
-    if has_wildcards(name) {
-        name.to_owned()
-    } else if is_pattern(name) {
-        format!("{DOTTED}{}", escaped_topic(name))
-    } else {
-        escaped_topic(name)
-    }
+    if has_wildcards(name) { name.to_owned() } else { topics_of_name(name) }
 }
 
 fn escaped_queue(name: &str) -> String {

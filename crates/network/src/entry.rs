@@ -47,6 +47,12 @@ pub enum Key {
     TemporaryQueue(Name),
     /// The same for a temporary topic.
     TemporaryTopic(Name),
+    /// The broker has this queue of a virtual topic for its own clients, and wants the others to fill it.
+    VirtualQueue(Name),
+    /// Consumers of all queues that match this wildcard.
+    QueuePattern(Name),
+    /// The broker has this queue, and a wildcard at another broker matches it.
+    Offered(Name),
     /// Publications are kept for durable subscriptions at the broker of that name, also while it is away.
     Awaited(Name),
 }
@@ -67,6 +73,9 @@ impl Key {
             | Self::Subscription(name)
             | Self::TemporaryQueue(name)
             | Self::TemporaryTopic(name)
+            | Self::VirtualQueue(name)
+            | Self::QueuePattern(name)
+            | Self::Offered(name)
             | Self::Awaited(name) => name,
             Self::Capabilities | Self::Retains => &NONE,
         }
@@ -151,7 +160,7 @@ pub struct Wanted {
     pub consumers: u32,
     /// Whether one of them is a durable subscription, which needs messages while it is offline.
     pub durable: bool,
-    /// For channels: whether `can_receive` is set.
+    /// For channels: whether `can_receive` is set. For queue wildcards: whether a consumer may receive all that match.
     pub can_receive: bool,
     /// For queues: the joins and subscriptions that fill it, sorted. This crate does not interpret their names.
     pub copies: Box<[Name]>,
@@ -211,6 +220,12 @@ impl Wanted {
             bytes <= MAX_COPY_BYTES
         };
         Self { copies: BTreeSet::from_iter(copies).into_iter().take_while(fits).collect(), ..self }
+    }
+
+    /// The same with another value of `can_receive`.
+    #[must_use]
+    pub fn with_can_receive(self, can_receive: bool) -> Self {
+        Self { can_receive, ..self }
     }
 
     /// The selectors of the consumers, sorted. Empty: every message is wanted.

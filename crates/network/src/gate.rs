@@ -32,7 +32,8 @@ impl Gate {
 
     /// Whether a queue crosses, or some of the topics of a filter.
     pub(crate) fn admits(&self, destination: &Key) -> bool {
-        let (name, is_queue) = (destination.name(), matches!(destination, Key::Queue(_)));
+        let (name, is_queue) =
+            (destination.name(), matches!(destination, Key::Queue(_) | Key::QueuePattern(_)));
         let pass =
             |rules: &Rules| if is_queue { rules.pass_queue(name) } else { rules.may_pass_topics(name) };
         let crosses = match is_queue {

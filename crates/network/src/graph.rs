@@ -133,6 +133,13 @@ impl Graph {
         self.rank(from).is_some_and(|from| spread(self.ids.len(), from, &open)[self.own as usize])
     }
 
+    /// See [`Network::admits_from`](crate::Network::admits_from).
+    pub(crate) fn admits_from(&self, neighbour: BrokerId, queue: &Key) -> Option<bool> {
+        let from = self.rank(neighbour)?;
+        let edges = self.edges.iter().filter(|edge| edge.from == from && edge.to == self.own);
+        edges.map(|edge| self.limits[edge.limits as usize].admits(queue)).max()
+    }
+
     /// The sorted edges that every message of a queue may cross, and that end at a broker that counts.
     fn open_edges(&self, queue: &Key, counts: impl Fn(BrokerId) -> bool) -> Vec<(Rank, Rank)> {
         let longest =

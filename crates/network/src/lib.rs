@@ -270,6 +270,12 @@ impl Network {
         entries.keys_after(Key::Channel(after.into())).filter(of_others).map(Key::name)
     }
 
+    /// The queues that any broker offers to wildcards.
+    pub fn offered_queues(&self) -> impl Iterator<Item = &Name> {
+        let keys = self.wide.entries.keys_after(Key::Offered("".into()));
+        keys.take_while(|key| matches!(key, Key::Offered(_))).map(Key::name)
+    }
+
     /// The shortest way to a broker over one of this broker's links. It avoids the brokers in `passed`, which the message has
     /// already been at. `destination` is a queue or topic that is forwarded on demand. Addressed messages have none: filters
     /// and hop limits of links don't apply to them.
@@ -340,6 +346,21 @@ impl Network {
         let is_new = |broker| matches!(self.wide.entries.get(broker, &Key::Capabilities), Some(Value::Wanted(it)) if it.payload().is_some());
         self.brokers()
             .filter(move |&id| id != self.own && !id.is_foreign() && self.is_complete(id) && !is_new(id))
+    }
+
+    /// Whether a connected broker has no rules for virtual topics, as far as its complete entries show.
+    pub fn lacks_virtual_topics(&mut self) -> bool {
+        self.refresh();
+        let has_rules = |broker| matches!(self.wide.entries.get(broker, &Key::Capabilities), Some(Value::Wanted(it)) if it.has_virtual_topics());
+        let mut others = self.brokers().filter(|id| *id != self.own && !id.is_foreign());
+        others.any(|id| self.ways.graph.is_joined(id) && self.is_complete(id) && !has_rules(id))
+    }
+
+    /// Whether a link from a neighbour lets a queue cross to this broker, as of the latest question about ways. `None`: no link led
+    /// from there to here.
+    #[must_use]
+    pub fn admits_from(&self, neighbour: BrokerId, queue: &Key) -> Option<bool> {
+        self.ways.graph.admits_from(neighbour, queue)
     }
 
     /// A checksum of all links and their settings. Connected brokers compute the same while no link changes; 0 without links.

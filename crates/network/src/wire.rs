@@ -50,6 +50,9 @@ mod reserved {
     pub(super) const SUBSCRIPTION: &str = "$subscription/";
     pub(super) const TEMPORARY_QUEUE: &str = "$temp-queue/";
     pub(super) const TEMPORARY_TOPIC: &str = "$temp-topic/";
+    pub(super) const VIRTUAL_QUEUE: &str = "$virtual/";
+    pub(super) const QUEUE_PATTERN: &str = "$wildcard/";
+    pub(super) const OFFERED: &str = "$offered/";
 }
 
 impl Key {
@@ -69,6 +72,9 @@ impl Key {
             Self::Subscription(_) => (4, reserved::SUBSCRIPTION),
             Self::TemporaryQueue(_) => (4, reserved::TEMPORARY_QUEUE),
             Self::TemporaryTopic(_) => (4, reserved::TEMPORARY_TOPIC),
+            Self::VirtualQueue(_) => (4, reserved::VIRTUAL_QUEUE),
+            Self::QueuePattern(_) => (4, reserved::QUEUE_PATTERN),
+            Self::Offered(_) => (4, reserved::OFFERED),
         }
     }
 
@@ -101,6 +107,9 @@ impl Key {
                 .or_else(|| behind(reserved::SUBSCRIPTION, Self::Subscription))
                 .or_else(|| behind(reserved::TEMPORARY_QUEUE, Self::TemporaryQueue))
                 .or_else(|| behind(reserved::TEMPORARY_TOPIC, Self::TemporaryTopic))
+                .or_else(|| behind(reserved::VIRTUAL_QUEUE, Self::VirtualQueue))
+                .or_else(|| behind(reserved::QUEUE_PATTERN, Self::QueuePattern))
+                .or_else(|| behind(reserved::OFFERED, Self::Offered))
                 .unwrap_or_else(|| Self::Awaited(name.into())),
             _ => return None,
         })
@@ -141,6 +150,22 @@ const LOCAL_TOPICS: &str = "topics=scoped";
 pub(crate) fn relays_all_topics(capabilities: &Wanted) -> bool {
     Mode::decode(capabilities) != Mode::Unannounced
         && capabilities.selectors().iter().all(|selector| &**selector != LOCAL_TOPICS)
+}
+
+/// Another selector of [`Key::Capabilities`], which sorts last.
+const VIRTUAL_TOPICS: &str = "virtual=entry";
+
+impl Wanted {
+    /// The value of the entry [`Key::Capabilities`], for a broker that may have rules for virtual topics.
+    #[must_use]
+    pub fn with_virtual_topics(self, has_rules: bool) -> Self {
+        let said = self.selectors().iter().cloned().chain(has_rules.then(|| VIRTUAL_TOPICS.into()));
+        Self::new(self.consumers, said)
+    }
+
+    pub(crate) fn has_virtual_topics(&self) -> bool {
+        self.selectors().iter().any(|selector| &**selector == VIRTUAL_TOPICS)
+    }
 }
 
 impl Mode {

@@ -46,6 +46,7 @@ pub(super) struct Announced {
 fn destination_of(key: &Key) -> Option<Destination> {
     let (name, is_topic, is_temporary) = match key {
         Key::Queue(name) if !is_pattern(name) => (&**name, false, false),
+        Key::QueuePattern(pattern) => (&**pattern, false, false),
         Key::Topic(filter) => match filter.strip_prefix(DOTTED) {
             Some(dotted) => (dotted, true, false),
             None if has_wildcards(filter) || is_pattern(filter) => return None,
@@ -77,8 +78,8 @@ impl Announced {
     }
 
     /// The table may have changed.
-    pub(super) fn note_changes(&mut self, line: &mut Line) {
-        self.due.append(&mut line.network.changed());
+    pub(super) fn note_changes(&mut self, line: &mut Line, mut changed: BTreeSet<Key>) {
+        self.due.append(&mut changed);
         if std::mem::replace(&mut self.topology, line.network.topology()) != self.topology {
             self.due.extend(line.network.all_demand().map(|(key, ..)| key).chain(self.told.keys()).cloned());
         }
@@ -243,7 +244,9 @@ fn consumers_of(line: &mut Line, key: &Key, to: &Destination) -> BTreeSet<Consum
     let entries: Vec<_> =
         line.network.demand(key).into_iter().map(|demand| (demand.broker, demand.wanted.clone())).collect();
     let mut consumers = BTreeSet::new();
-    for (id, wanted) in entries {
+    for (id, wanted) in
+        entries.into_iter().filter(|(_, it)| it.can_receive || !matches!(key, Key::QueuePattern(_)))
+    {
         let Some(broker) = line.network.name(id).cloned() else { continue };
         let each: Vec<String> = wanted.selectors().iter().map(|selector| format!("({selector})")).collect();
         let selector = Some(each.join(" OR "))

@@ -3,7 +3,7 @@
 use super::terms::matches;
 use super::{Line, ids_of};
 use crate::advisory::label_of;
-use crate::destination::{ADVISORY, DEAD_LETTERS, is_pattern, parts, virtual_topic};
+use crate::destination::{ADVISORY, DEAD_LETTERS, is_pattern, parts};
 use crate::fault::Fault;
 use postroad_engine_api::foreign::ForeignNews;
 use postroad_engine_api::{Command, Sighting, Watch};
@@ -163,11 +163,6 @@ impl Demand {
             return;
         }
         self.remove(line, &owner);
-        for part in parts.iter().filter(|part| !is_pattern(&part.name)) {
-            if let Some(topic) = virtual_topic(part) {
-                line.tell(ForeignNews::VirtualTopic { queue: part.name.clone(), topic: topic.to_owned() });
-            }
-        }
         for key in keys {
             tell_durable(line, &key, &owner, &wish, true);
             self.add(&owner, key, wish.clone());
@@ -218,6 +213,12 @@ impl Demand {
         }
     }
 
+    /// The queues that brokers behind the neighbour offer may have changed.
+    pub(super) fn note_offers(&mut self, changed: &BTreeSet<Key>) {
+        let offers = changed.iter().filter(|key| matches!(key, Key::Offered(_)));
+        self.unpublished.extend(offers.map(|key| Key::Queue(Name::clone(key.name()))));
+    }
+
     /// Brings the table in line with the wishes.
     pub(super) fn publish(&mut self, line: &mut Line) {
         while let Some(key) = self.unpublished.pop_first() {
@@ -228,7 +229,7 @@ impl Demand {
         }
     }
 
-    /// The table has no wildcards for queues, so one stands for the queues of this broker that it matches.
+    /// A wildcard stands for the matching queues that this broker has, and for those that other brokers offer.
     fn follow_pattern(&mut self, line: &mut Line, pattern: &Name) {
         let is_wanted = self.wishes.contains_key(&Key::Queue(Name::clone(pattern)));
         let _ = if is_wanted {
@@ -236,6 +237,10 @@ impl Demand {
         } else {
             self.patterns.remove(pattern)
         };
+        let wanted = self.wanted(line, &Key::Queue(Name::clone(pattern))).map(Value::Wanted);
+        line.network.set(Key::QueuePattern(Name::clone(pattern)), wanted, line.now_ms);
+        let offered = line.network.offered_queues().filter(|queue| matches(pattern, queue));
+        self.unpublished.extend(offered.cloned().map(Key::Queue));
         let queues = self.queues.get_or_insert_with(|| {
             let (link, watch) =
                 (line.next_link(), Watch { is_topic: false, pattern: ">".to_owned(), of_consumers: false });
@@ -249,7 +254,8 @@ impl Demand {
     fn wanted(&self, line: &Line, key: &Key) -> Option<Wanted> {
         let is_queue = matches!(key, Key::Queue(_));
         let may_match = is_queue
-            && self.queues.as_ref().is_some_and(|queues| queues.contains(key.name()))
+            && (self.queues.as_ref().is_some_and(|queues| queues.contains(key.name()))
+                || line.network.is_wanted(&Key::Offered(Name::clone(key.name()))))
             && **key.name() != *line.config.dead_letter_queue
             && line
                 .site

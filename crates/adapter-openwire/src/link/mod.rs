@@ -334,7 +334,9 @@ impl Link {
             Effect::SendControl { words, .. } => {
                 if let Ok(Some(Control::Table(say))) = Control::decode(&words) {
                     line.network.hear(line.own, say, line.now_ms).map_err(Fault::fatal)?;
-                    self.announced.note_changes(line);
+                    let changed = line.network.changed();
+                    self.demand.note_offers(&changed);
+                    self.announced.note_changes(line, changed);
                 }
             }
             _ => {}
@@ -368,7 +370,9 @@ impl Link {
         }
         self.next_tick = now_ms + TICK_MS;
         line.network.tick(now_ms);
-        self.announced.note_changes(line);
+        let changed = line.network.changed();
+        self.demand.note_offers(&changed);
+        self.announced.note_changes(line, changed);
         self.inflows.tick(line);
         let too_large = self.skipped.map(|size| {
             format!(

@@ -96,7 +96,7 @@ fn original_of(
     let stored = &delivery.message;
     if let Some(dead) = &delivery.annotations.dead {
         let queue = config.as_written(&dead.dest, false);
-        if virtual_topic(&queue).is_some() {
+        if virtual_topic(&queue).is_some() || topic_in(&queue, to, stored).is_some() {
             return Some(queue);
         }
         let was_topic = matches!(annotation(stored, "x-opt-jms-dest"), Some(ValueRef::Int(1 | 3)));
@@ -106,7 +106,18 @@ fn original_of(
         });
     }
     let is_sent_to = |topic: &&str| to.is_some_and(|to| to.strip_prefix("topic://").unwrap_or(to) == *topic);
-    composite(stored).or_else(|| Some(config.destination_of(virtual_topic(source).filter(is_sent_to)?, true)))
+    let topic = || virtual_topic(source).filter(is_sent_to).or_else(|| topic_in(source, to, stored));
+    composite(stored).or_else(|| Some(config.destination_of(topic()?, true)))
+}
+
+/// The topic to which a message was sent, if its queue has a name of a virtual topic with any prefix.
+fn topic_in<'a>(queue: &Destination, to: Option<&'a str>, stored: &Stored) -> Option<&'a str> {
+    let to = to.filter(|_| !queue.is_topic)?;
+    let topic = to.strip_prefix("topic://").unwrap_or(to);
+    let has_prefix = queue.name.len() > topic.len() && queue.name.ends_with(topic);
+    let is_topic =
+        || topic.len() < to.len() || matches!(annotation(stored, "x-opt-jms-dest"), Some(ValueRef::Int(1)));
+    (has_prefix && is_topic()).then_some(topic)
 }
 
 fn composite(stored: &Stored) -> Option<Destination> {
@@ -149,6 +160,12 @@ fn marshalled_properties(delivery: &Delivery, is_utf8: bool) -> Option<Bytes> {
     }
     if is_utf8 {
         entries.iter_mut().for_each(|(_, value)| value.use_standard_utf8());
+    }
+    if delivery.delivery_count > 0
+        && let Some(ValueRef::Int(delay)) = annotation(stored, postroad_model::annotations::REDELIVERY_DELAY)
+    {
+        // Without it, ActiveMQ's client rejects a message unread whose count is above the client's own limit.
+        entries.push(("redeliveryDelay".to_owned(), Primitive::Long(delay)));
     }
     if let Some(dead) = &delivery.annotations.dead {
         // Of two entries with one name the later counts. A message that fails again keeps its first original values.

@@ -16,7 +16,7 @@ use postroad_model::fields::Fault;
 use postroad_model::name;
 use postroad_model::refusal::Code;
 use postroad_model::settings::{
-    BrokerSettings, DeadLetterAction, DeadLetterRule, InterestRule, Limit, UserLimits, Zone,
+    BrokerSettings, DeadLetterAction, DeadLetterRule, InterestRule, Limit, UserLimits, VirtualTopicRule, Zone,
 };
 use postroad_selector::{Properties, Selector, Value};
 use std::path::PathBuf;
@@ -62,6 +62,9 @@ pub(super) fn broker(mut table: Table<'_>, config: &mut Config) {
     set(&mut broker.use_advertised, table.boolean("use_advertised"));
     set(&mut broker.xmitq_permissions, table.boolean("xmitq_permissions"));
     set(&mut broker.arrival_rename, table.word("arrival_rename"));
+    set(&mut broker.reply_routing, table.word("reply_routing"));
+    set(&mut broker.has_virtual_topics, table.boolean("virtual_topics"));
+    set(&mut broker.retain_topics, patterns(&mut table, "retain_topics", '.', "*", ">"));
     set(&mut broker.max_hops, table.integer("max_hops", 1..=64));
     set(&mut broker.max_transit_queues, table.integer("max_transit_queues", 0..=1_000_000));
     set(&mut broker.changes, table.word("changes"));
@@ -238,6 +241,36 @@ pub(super) fn interest(mut table: Table<'_>, broker: &mut BrokerSettings) {
         rule.finish();
     }
     table.finish();
+}
+
+/// Reads `[[virtual_topic]]`.
+pub(super) fn virtual_topic(mut table: Table<'_>) -> VirtualTopicRule {
+    let mut rule = VirtualTopicRule::default();
+    if let Some(topic) = table.text("topic") {
+        let is_level = |level: &str| {
+            matches!(level, "*" | ">") || !(level.is_empty() || level.contains(['*', '>', ',']))
+        };
+        if !topic.value.split('.').all(is_level) {
+            let why = format!("can't be {}", quote(&topic.value));
+            table.bad_value(
+                "topic",
+                topic.span,
+                &why,
+                "write one pattern with dots, such as \"VirtualTopic.>\"",
+            );
+        }
+        rule.topic = topic.value;
+    }
+    if let Some(prefix) = table.text("prefix") {
+        if let Some(why) = VirtualTopicRule::prefix_fault(&prefix.value) {
+            table.bad_value("prefix", prefix.span, why, "write a prefix such as \"Consumer.*.\"");
+        }
+        rule.prefix = prefix.value;
+    }
+    set(&mut rule.selector_aware, table.boolean("selector_aware"));
+    set(&mut rule.needs_topic_permission, table.boolean("needs_topic_permission"));
+    table.finish();
+    rule
 }
 
 /// Reads `[[zone]]`. Only the one that this broker is a member of matters to it.

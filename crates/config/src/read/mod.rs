@@ -22,8 +22,7 @@ use things::Bases;
 pub(crate) use things::Thing;
 
 /// Tables of features that exist and are not part of this version.
-const LATER: &[&str] =
-    &["network", "stomp", "queued_pubsub", "transmission_queue", "virtual_topic", "composite"];
+const LATER: &[&str] = &["network", "stomp", "queued_pubsub", "transmission_queue", "composite"];
 
 /// A definition and where its keys were written.
 pub(crate) struct Defined<T> {
@@ -132,6 +131,8 @@ pub(crate) fn document(mut root: Table<'_>, broker_name: &str) -> Draft {
     telemetry(&mut root, &mut config);
     let rules = root.tables("dlq_rule", "[[dlq_rule]]");
     config.broker.dead_letter_rules = rules.into_iter().filter_map(broker::dead_letter_rule).collect();
+    let rules = root.tables("virtual_topic", "[[virtual_topic]]");
+    config.broker.virtual_topics = rules.into_iter().map(broker::virtual_topic).collect();
     let limits = root.tables("user_limits", "[[user_limits]]");
     config.broker.user_limits = limits.into_iter().filter_map(broker::user_limits).collect();
     let users: Vec<_> = root.tables("user", "[[user]]").into_iter().filter_map(broker::user).collect();

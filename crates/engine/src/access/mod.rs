@@ -28,7 +28,9 @@ use crate::session;
 use crate::state::State;
 use crate::topic::settings;
 use crate::topic::settings::before_wildcards;
+use crate::topic::virtual_topic;
 use postroad_access::{Entries, On, Person, Policy, Resource, Verdict, way_of_queue, way_of_topic};
+use postroad_model::address::unescape;
 use postroad_model::address::{Address, Kind};
 use postroad_model::definition::{BRIDGE_CLIENT, Right, UserSettings};
 use postroad_model::dialect::is_queue_of_topic;
@@ -278,6 +280,10 @@ impl State {
                 granted if granted.allowed && self.wider_filling(principal, right, name).is_some() => {
                     Verdict { allowed: false, entry: None }
                 }
+                granted if granted.allowed => virtual_topic::guarded_topics(self, right, name)
+                    .map(|topics| self.verdict(principal, Right::Receive, &topics))
+                    .filter(|verdict| !verdict.allowed)
+                    .unwrap_or(granted),
                 verdict => verdict,
             },
             Subject::Topic(topic) => policy.decide(right, Resource::Topic(topic)),
@@ -303,6 +309,12 @@ impl State {
             && let Some(filter) = self.wider_filling(user, right, queue)
         {
             return refuse_unless(verdict, user, Right::Receive, &Subject::Topics(filter.to_owned()));
+        }
+        if let (Subject::Queue(queue), false) = (subject, verdict.allowed)
+            && let Some(topics) = virtual_topic::guarded_topics(self, right, queue)
+            && self.policy(user).is_some_and(|it| it.decide(right, Resource::Queue(queue)).allowed)
+        {
+            return refuse_unless(verdict, user, Right::Receive, &topics);
         }
         refuse_unless(verdict, user, right, subject)
     }
@@ -389,7 +401,7 @@ impl State {
     /// A subscription that a user directed into a queue needs `send` or `manage` there, unless the queue's name determines the topic.
     pub(crate) fn check_filling(&self, topics: &TopicReader) -> Result<(), Refusal> {
         let TopicReader { user, to, filter, .. } = topics;
-        if user.is_empty() || to.is_empty() || is_queue_of_topic(to, filter) {
+        if user.is_empty() || to.is_empty() || is_queue_of_topic(&unescape(to), filter) {
             return Ok(());
         }
         let name = Address::parse(to, Some(Kind::Queue)).map_or_else(|_| to.clone(), |address| address.name);
@@ -561,6 +573,11 @@ impl State {
             reason = format!(
                 "another token of the user has subscribed the queue to '{filter}', which this token may not receive"
             );
+        } else if let Subject::Queue(queue) = subject
+            && let Some(topics) = virtual_topic::guarded_topics(self, right, queue)
+            && !self.verdict(user, Right::Receive, &topics).allowed
+        {
+            "the queue belongs to a virtual topic, which the user may not receive".clone_into(&mut reason);
         } else if self.was_deleted(user) {
             reason.push_str(". The user is unknown, or has not logged in yet, so it has no groups");
         }

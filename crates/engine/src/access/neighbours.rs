@@ -88,6 +88,12 @@ impl State {
         {
             return Verdict { allowed: self.may_have_subscription(party, right, name), entry: None };
         }
+        if let Subject::Queue(name) = subject
+            && let Some(topics) = crate::topic::virtual_topic::guarded_topics(self, right, name)
+            && let denied @ Verdict { allowed: false, .. } = self.verdict_for(party, Right::Receive, &topics)
+        {
+            return denied;
+        }
         party.judge(self.verdict_of(party.person, right, subject))
     }
 
@@ -108,6 +114,9 @@ impl State {
                 if template.0.count_released || template.0.block_when_full || template.0.max_bytes > 0 =>
             {
                 "the settings 'count_released', 'block_when_full' and 'max_bytes'"
+            }
+            Definition::Template(template) if template.0.need_level_3() => {
+                postroad_model::settings::QueueSettings::OF_LEVEL_3
             }
             _ if self.level >= 2 => return Ok(()),
             Definition::Link(link) if link.rights == LinkRights::Granted => "the setting 'rights' of links",
@@ -365,6 +374,9 @@ impl Broker {
             return;
         }
         state.links.demand.plan_all();
+        crate::link::routing::wildcards::note_permissions(state);
+        crate::topic::virtual_topic::review::note_all(&mut self.storage);
+        let state = &mut self.storage.state;
         state.channels.keys().for_each(|channel| state.links.interest.look_at(Arc::clone(channel)));
         let open = self.storage.state.links.inflows.values().filter_map(|inflow| inflow.producer);
         let open: Vec<_> = open

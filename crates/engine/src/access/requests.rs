@@ -416,6 +416,7 @@ impl Operator<'_> {
         let default = &self.state.resolver().inherited(heir).0;
         let key = store.and_then(|store| self.state.find_object(*store, &Owner::Native, name));
         let old = key.map_or(default, |key| &*self.state.objects[&key].settings);
+        self.outlet(&source, [new, old, default], Some(Kind::Queue), |it| it.expiry_queue.as_deref())?;
         self.outlet(&source, [new, old, default], Some(Kind::Queue), |it| {
             it.redelivery.dead_letter_queue.as_deref()
         })
@@ -431,6 +432,10 @@ impl Operator<'_> {
         self.need(Manage, &Subject::Broker)?;
         match backlog {
             Backlog::Queue { name } => self.need(Send, &self.state.subject_written(name, Some(Kind::Queue))),
+            Backlog::Scheduled { name, is_topic } => {
+                let kind = if *is_topic { Kind::Topic } else { Kind::Queue };
+                self.need(Send, &self.state.subject_written(name, Some(kind)))
+            }
             Backlog::Subscription { topic, .. } | Backlog::Neighbour { topic, .. } => {
                 self.need(Send, &Subject::Topics(self.state.topics.abroad.inward(topic).to_string()))
             }

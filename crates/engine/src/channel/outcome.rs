@@ -2,7 +2,8 @@
 
 use crate::broker::Broker;
 use crate::channel::reader::{Attempts, Pending, ReaderKey, Who};
-use crate::client::redelivery::{Fate, Return, Tries};
+use crate::client::consumer::Source;
+use crate::client::redelivery::{Fate, Return, Tries, retries};
 use crate::command::{ConsumerKey, Settlement};
 use crate::hooks;
 use crate::scheduler::Task;
@@ -41,7 +42,14 @@ impl Broker {
                 }
             }
             Settlement::Rejected { reason } => {
-                for &(_, id) in closed {
+                for &(tag, id) in closed {
+                    let (state, reader) = (&self.storage.state, &self.storage.state.readers[key]);
+                    let object = reader.who.object().and_then(|object| state.objects.get(&object));
+                    let counted = reader.attempts.get(&id).map_or(0, |attempts| attempts.counted);
+                    if object.is_some_and(|object| retries(&object.settings.redelivery, counted)) {
+                        self.return_to_reader(key, consumer, (tag, id), Return::Rejected);
+                        continue;
+                    }
                     let text = reason.clone().unwrap_or_else(|| self.rejected_by(consumer));
                     let event = (self.storage.state.readers[key].store, id);
                     self.clients.remember_return(&self.storage.state, consumer, event, "rejected it");
@@ -90,6 +98,9 @@ impl Broker {
         }
         match fate {
             Fate::Again { delay } => {
+                if back == Return::Rejected {
+                    self.storage.mark_retry(store, Source::Reader(key), (tag, id), delay);
+                }
                 let due = self.storage.state.now.mono.saturating_add(delay);
                 if let Some(reader) = self.storage.state.readers.get_mut(key) {
                     reader.returned_up_to = reader.returned_up_to.max(id);

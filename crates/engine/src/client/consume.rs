@@ -160,7 +160,7 @@ impl Broker {
             (None, None) => self.place_of(conn, store, address.as_ref(), spec, selector.as_ref())?,
         };
         if let (Place::Queue, Some(topic)) = (&place, &spec.virtual_topic) {
-            topic::virtual_topic::fill(self, conn, store, topic)?;
+            topic::virtual_topic::by_consumer::fill(self, conn, store, topic)?;
         }
         self.warn_of_ineffective(conn, &place, spec, selector.as_ref());
         let consumer = self.attach(conn, link, store, &place, spec, selector);

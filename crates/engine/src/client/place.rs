@@ -2,12 +2,12 @@
 //! The crate `resolver` decides; this is what follows from it.
 
 use crate::broker::Broker;
-use crate::link::routing::{advertised, demand, plan};
+use crate::link::routing::{advertised, demand, plan, wildcards};
 use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
-use crate::topic::settings;
+use crate::topic::{settings, virtual_topic};
 use postroad_amqp_codec::Symbol;
 use postroad_amqp_codec::message::Header;
 use postroad_model::address::{Address, Kind};
@@ -197,6 +197,10 @@ impl Storage {
         let record = Record::StoreCreated { store, uid, name: name.to_owned(), definition, made_by };
         self.record(record, durable);
         self.join_destination_appeared();
+        if durable {
+            virtual_topic::review::note_store(self, store);
+            wildcards::note_queue(self, name);
+        }
         if advertised::is_advertised(&self.state.stores[store]) {
             demand::note_demand(self, store);
         }
@@ -355,6 +359,8 @@ pub(crate) struct TopicPlace {
     pub(crate) max_expiry: u64,
     /// The content type of publications that are bytes and name none.
     pub(crate) content_type: Option<Symbol>,
+    /// Each publication is retained (POL-14).
+    pub(crate) retains: bool,
 }
 
 impl TopicPlace {
@@ -367,7 +373,7 @@ impl TopicPlace {
 }
 
 /// Refuses an address for which a consumer would auto-create a queue or channel.
-pub(super) fn check_exists(state: &State, address: &Address) -> Result<(), Refusal> {
+pub(crate) fn check_exists(state: &State, address: &Address) -> Result<(), Refusal> {
     let Ok(Place::Make(kind, _)) = resolve(state, &Ask::new(address, Intent::Get), &mut ()) else {
         return Ok(());
     };

@@ -512,6 +512,14 @@ impl State {
         let max_message_size = self.store(store).map_or(0, |s| self.size_limit(s));
         let is_queue = self.store(store).is_some_and(Store::is_queue);
         let is_temporary = self.store(store).is_some_and(|store| store.owner.is_some());
-        Resolved { address: self.address_of(store), is_queue, is_temporary, max_message_size }
+        let default_prefetch =
+            self.store(store).and_then(Store::queue).and_then(|it| it.settings.default_prefetch);
+        Resolved {
+            address: self.address_of(store),
+            is_queue,
+            is_temporary,
+            max_message_size,
+            default_prefetch,
+        }
     }
 }

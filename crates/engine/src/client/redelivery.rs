@@ -1,6 +1,8 @@
 //! Redelivery: one rule for queues and for the readers of channels (AK-2, AK-5, AK-7, AK-8, AM-14). It decides
 //! whether a returned message is delivered again or becomes a dead letter, and changes nothing.
 
+use postroad_amqp_codec::{Encode, Map, Symbol, Value};
+use postroad_model::annotations::REDELIVERY_DELAY;
 use postroad_model::settings::RedeliverySettings;
 
 /// How a delivery came back.
@@ -12,6 +14,8 @@ pub(crate) enum Return {
     LinkEnded,
     /// Its consumer says that the attempt failed.
     Failed,
+    /// Its consumer has rejected it, and `retry_rejected` is set.
+    Rejected,
     /// Its connection was lost. Only the oldest delivery of a link counts toward the limit: a program was most likely at work
     /// on that one.
     ConnectionLost {
@@ -57,13 +61,13 @@ impl Tries {
             Return::LinkEnded => {
                 return (Self { failed: self.failed.max(1), ..self }, Fate::Again { delay: 0 });
             }
-            Return::Failed => true,
+            Return::Failed | Return::Rejected => true,
             Return::ConnectionLost { oldest } => oldest,
         };
         let failed = self.failed.saturating_add(1);
         let after = Self { failed, counted: self.counted.saturating_add(u32::from(counts)) };
         let limit = u32::try_from(settings.max_delivery_attempts).ok();
-        if !counts {
+        if !counts || (settings.retry_rejected && back != Return::Rejected) {
             return (after, Fate::Again { delay: 0 });
         }
         if limit.is_some_and(|limit| after.counted >= limit) {
@@ -71,6 +75,21 @@ impl Tries {
         }
         (after, Fate::Again { delay: settings.delay_ms(after.counted, chance(failed)) })
     }
+}
+
+/// Whether a message is delivered again that is rejected after `counted` failed attempts. If not, its dead letter has the consumer's reason.
+pub(crate) fn retries(settings: &RedeliverySettings, counted: u32) -> bool {
+    let limit = u32::try_from(settings.max_delivery_attempts).ok();
+    settings.retry_rejected && limit.is_none_or(|limit| counted.saturating_add(1) < limit)
+}
+
+/// The annotation that tells clients of a redelivery after a rejection, so that they don't reject it unread (POL-10).
+pub(crate) fn retry_annotation(delay: u64) -> Vec<u8> {
+    // Invariant: the name is ASCII.
+    let name = Value::Symbol(Symbol::new(REDELIVERY_DELAY).expect("the name is a symbol"));
+    let mut bytes = Vec::new();
+    Value::Map(Map(vec![(name, Value::Long(delay.cast_signed()))])).encode(&mut bytes);
+    bytes
 }
 
 #[cfg(test)]

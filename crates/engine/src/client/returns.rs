@@ -22,6 +22,7 @@ impl Return {
     /// The client's action, for people.
     pub(crate) const fn action(self) -> &'static str {
         match self {
+            Self::Rejected => "rejected it",
             Self::Released => "released it",
             Self::LinkEnded => "left without an answer",
             Self::Failed => "returned it as failed",

@@ -261,6 +261,7 @@ impl Broker {
         let client = self.clients.name_of(consumer);
         let what = match back {
             Return::ConnectionLost { .. } => "lost its connection",
+            Return::Rejected => "rejected it",
             Return::Released | Return::LinkEnded | Return::Failed => "returned it as failed",
         };
         // The limit may have been higher before.

@@ -7,6 +7,7 @@ use crate::client::consumer::Source;
 use crate::command::{ConnId, ConsumerKey, LinkNo};
 use crate::effect::{Effect, Step};
 use crate::state::State;
+use crate::topic::virtual_topic;
 use postroad_engine_api::{Sighting, Watch};
 use postroad_model::definition::Right;
 use postroad_model::name::queue_pattern_matches;
@@ -76,12 +77,28 @@ pub(super) fn is_existing(broker: &Broker, conn: ConnId, watch: &Watch, name: &A
 /// one and taken it back.
 #[inline]
 pub(crate) fn tell_of_stores(broker: &mut Broker) {
-    if let Some(changed) = broker.storage.state.changed_names.take_if(|names| !names.is_empty()) {
+    if broker.storage.state.changed_names.as_ref().is_some_and(|names| !names.is_empty()) {
+        follow_stores(broker);
+    }
+}
+
+/// Makes [`tell_of_stores`] review the queues of virtual topics, without a second check after every command. No watch sees this name.
+pub(crate) fn wake(state: &mut State) {
+    state.changed_names.get_or_insert_default().insert((true, "$".into()));
+}
+
+#[cold]
+fn follow_stores(broker: &mut Broker) {
+    // A review may create queues, and a wildcard that attaches to one calls for a review.
+    loop {
+        virtual_topic::review::review_due(broker);
+        let Some(changed) = broker.storage.state.changed_names.take_if(|names| !names.is_empty()) else {
+            return;
+        };
         tell_of(broker, &changed);
     }
 }
 
-#[cold]
 fn tell_of(broker: &mut Broker, changed: &BTreeSet<(bool, Arc<str>)>) {
     for (&(conn, link), watch) in &broker.clients.watches.of_stores {
         let names = changed.iter().filter(|(is_topic, _)| *is_topic == watch.is_topic);

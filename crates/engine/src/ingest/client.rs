@@ -55,6 +55,8 @@ pub(crate) enum Sender<'a> {
     Connected(ConnId),
     /// The client who began a transaction. Its connection may be gone.
     Known(&'a Client),
+    /// No client of this broker.
+    Broker,
 }
 
 impl Admitted {
@@ -114,7 +116,8 @@ impl From<&PreparedSend> for Admitted {
             report,
             repeats: None,
             // The topic's settings were applied when the message was admitted.
-            topic: topic.map(|name| Arc::new(TopicPlace { name, max_expiry: 0, content_type: None })),
+            topic: topic
+                .map(|name| Arc::new(TopicPlace { name, max_expiry: 0, content_type: None, retains: false })),
             retain: send.retain,
         }
     }
@@ -218,6 +221,7 @@ impl Broker {
             _ if !(named || takes_commands || knows_users) => None,
             Sender::Connected(conn) => conns.get(&conn).map(|conn| &conn.client),
             Sender::Known(client) => Some(client),
+            Sender::Broker => None,
         };
         // A command may do what its sender may do.
         let user = takes_commands.then(|| client.map(|client| client.user.clone()).unwrap_or_default());
@@ -375,6 +379,7 @@ impl State {
         if let Some(topic) = &topic {
             facts.expires = self.capped(facts.expires, topic.max_expiry);
             topic.label(&mut message.message);
+            message.retain |= topic.retains;
         }
         let repeats = self.repeats(store, message.message_id.as_deref());
         if repeats.is_some_and(|first| first > 0) {

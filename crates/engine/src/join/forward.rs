@@ -10,6 +10,7 @@ use crate::store::Store;
 use crate::store::dead_letter::Cause;
 use crate::store::job::Match;
 use crate::topic::copy::first_name;
+use crate::topic::virtual_topic;
 use crate::topic::{abroad, copy};
 use crate::view::View;
 use postroad_model::id::{EventId, JoinKey, Origin, StoreKey};
@@ -444,6 +445,15 @@ impl State {
                 let topic = before.topic.as_ref().filter(|_| is_hidden).unwrap_or(&store.name);
                 let marks = crate::topic::network::entry::marks_for(self, topic, event);
                 let marks: Vec<_> = marks.into_iter().filter(|mark| !path.contains(mark)).collect();
+                path.splice(..0, marks);
+            }
+            if !virtual_topic::rules(self).is_empty() && !store.is_queue() {
+                let topic = before.topic.as_ref().filter(|_| is_hidden).unwrap_or(&store.name);
+                let marks = virtual_topic::entry::marks_for(
+                    self,
+                    topic,
+                    event.extra.as_deref().unwrap_or(&Extra::default()),
+                );
                 path.splice(..0, marks);
             }
             path.push(store.uid);

@@ -11,16 +11,13 @@ use crate::link::peer::connect::{Concern, Link};
 use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;
-use crate::topic::virtual_topic;
 use postroad_engine_api::foreign::ForeignNews;
-use postroad_model::address::{Address, Kind};
 use postroad_model::id::{BrokerId, StoreKey, digest};
 use postroad_model::message::Incoming;
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::transit::{Carried, ForeignSubscription};
 use postroad_network::{Value, Wanted, temporary_key};
 use postroad_record::{Record, StoredEvent};
-use postroad_resolver::Intent;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
@@ -234,19 +231,7 @@ pub(crate) fn hear(broker: &mut Broker, conn: ConnId, news: ForeignNews) {
         ForeignNews::Subscription { subscription, exists } => {
             note_subscription(&mut broker.storage, &neighbour, subscription, exists);
         }
-        ForeignNews::VirtualTopic { queue, topic } => {
-            if let Err(refusal) = fill_for_neighbour(broker, conn, &queue, &topic) {
-                tracing::warn!(link = %name, queue, error = %refusal, "a neighbour's queue of a virtual topic is not filled here");
-            }
-        }
     }
-}
-
-fn fill_for_neighbour(broker: &mut Broker, conn: ConnId, queue: &str, topic: &str) -> Result<(), Refusal> {
-    let address = Address::parse(queue, Some(Kind::Queue))?;
-    broker.check_address(conn, &address, postroad_model::definition::Right::Receive)?;
-    let placed = broker.place_for(conn, &address, Intent::Get)?;
-    virtual_topic::fill(broker, conn, placed.store, topic)
 }
 
 /// The digest of a publication whose id a client of OpenWire has made. Each link to ActiveMQ gives a copy another origin.

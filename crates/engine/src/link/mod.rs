@@ -85,6 +85,8 @@ pub(crate) struct Links {
     pub(crate) next_tick: u64,
     /// Queues that are forwarded to where consumers are.
     pub(crate) demand: Demand,
+    /// Queue wildcards of consumers, here and elsewhere.
+    pub(crate) wildcards: routing::wildcards::Wildcards,
     /// Flows that ended while nothing led to their neighbours: each neighbour, and the name of the queue.
     farewells: BTreeSet<(Arc<str>, Arc<str>)>,
     /// The neighbours for which transmission queues are.

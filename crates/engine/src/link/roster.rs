@@ -212,6 +212,8 @@ pub(crate) fn announce_capabilities(state: &mut State) {
     if has_rosters(state) {
         let capabilities =
             Mode::of(state.compatibility).encode(crate::topic::settings::has_local_topics(state));
+        let capabilities =
+            capabilities.with_virtual_topics(!crate::topic::virtual_topic::rules(state).is_empty());
         if let Some(network) = state.links.network.as_mut() {
             network.set(Key::Capabilities, Some(Value::Wanted(capabilities)), state.now.mono);
         }

@@ -159,8 +159,10 @@ fn undelete(storage: &mut Storage, key: StoreKey, name: String) -> Vec<String> {
     if store.is_queue() && plan::may_leave(&storage.state, &name) {
         storage.work.schedule(Task::PlanRoutes(key));
     }
+    crate::link::routing::wildcards::note_queue(storage, &name);
     storage.record(Record::StoreUndeleted { store: key, name }, true);
     crate::trigger::settings_changed(storage, key);
+    crate::topic::virtual_topic::review::note_store(storage, key);
     let mut warnings = kept_readers::restore(storage, key, is_renamed);
     let is_unread = storage.state.stores[key].channel().is_some_and(|channel| channel.readers.all.is_empty());
     if let StoreDefinition::Channel(settings) = &mut definition

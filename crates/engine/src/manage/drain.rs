@@ -3,15 +3,17 @@
 use crate::admin::{Backlog, Drained, Response};
 use crate::broker::Broker;
 use crate::client::place::Placed;
-use crate::ingest::client::Sent;
+use crate::ingest::client::{Sender, Sent};
 use crate::ingest::event::Facts;
 use crate::ingest::{Body, Candidate, Source};
 use crate::link::foreign;
 use crate::store::dead_letter::Cause;
-use crate::topic::{distant, settings, subscribe};
+use crate::topic::{distant, settings, subscribe, virtual_topic};
 use postroad_model::address::{Address, Kind, Options};
-use postroad_model::id::{BrokerId, StoreKey};
-use postroad_model::message::Message;
+use postroad_model::annotations::Delay;
+use postroad_model::dialect;
+use postroad_model::id::{BrokerId, StoreKey, WallMs};
+use postroad_model::message::{Incoming, Message};
 use postroad_model::name::{check_broker_name, check_object_name, shorten};
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::settings::NamedObjectSettings;
@@ -32,13 +34,15 @@ pub(super) fn drain(
     foreign::check_level(&broker.storage.state, "drain")?;
     broker.storage.state.check_disk("drain")?;
     let store = prepare(broker, backlog)?;
-    for Drained { digest, message, passed, unusable } in messages {
-        if broker.storage.state.links.foreign.has(digest) {
+    for Drained { digest, job, sent, mut message, passed, unusable } in messages {
+        let (known, is_job) =
+            (&broker.storage.state.links.foreign, matches!(backlog, Backlog::Scheduled { .. }));
+        if known.has(digest) || (!is_job && job.is_some_and(|job| known.has(job))) {
             continue;
         }
         let state = &broker.storage.state;
         let facts = state.facts(&state.stores[store], &Options::default(), &message);
-        let to = message.to.unwrap_or_default();
+        let to = message.to.take().unwrap_or_default();
         let topic = Some(Arc::from(to.as_str()));
         let candidate = Candidate::new(Body::New(&message.message), &facts);
         match (backlog, unusable) {
@@ -46,6 +50,13 @@ pub(super) fn drain(
             (Backlog::Queue { name }, _) => {
                 let placed = place(broker, name)?;
                 broker.post(placed, Sent::New(message.message), &facts, Extra::default())?;
+            }
+            (Backlog::Scheduled { name, is_topic }, _) => {
+                let placed = place_of_job(broker, name, *is_topic)?;
+                schedule(broker, placed, message, sent)?;
+                job.into_iter().for_each(|job| {
+                    foreign::note_taken(&mut broker.storage, Some(SOURCE.to_owned()), job, true)
+                });
             }
             (Backlog::Subscription { .. }, _) => {
                 let log = broker.storage.topic_log();
@@ -75,6 +86,7 @@ pub(super) fn drain(
 fn prepare(broker: &mut Broker, backlog: &Backlog) -> Result<StoreKey, Refusal> {
     match backlog {
         Backlog::Queue { name } => Ok(place(broker, name)?.store),
+        Backlog::Scheduled { name, is_topic } => Ok(place_of_job(broker, name, *is_topic)?.store),
         Backlog::Subscription { client, name, topic, selector, no_local } => {
             check_object_name(name)?;
             settings::topics_to_subscribe(&broker.storage.state, topic)?;
@@ -131,7 +143,51 @@ fn place(broker: &mut Broker, queue: &str) -> Result<Placed, Refusal> {
     if queue == "ActiveMQ.DLQ" && !broker.storage.state.queues.contains_key(queue) {
         return Ok(Placed::here(broker.storage.dead_letter_queue()));
     }
-    broker.storage.place(&Address::parse(queue, Some(Kind::Queue))?, Intent::Put)
+    if !dialect::is_pattern(queue) {
+        return broker.storage.place(&Address::parse(queue, Some(Kind::Queue))?, Intent::Put);
+    }
+    // A queue with wildcards in its name has messages only if it collects virtual topics (VT-7).
+    if virtual_topic::rule_for(&broker.storage.state, queue).is_none() {
+        return Err(Refusal::new(
+            Code::NotSupported,
+            queue,
+            "the name has wildcards, and no virtual topic covers it",
+        ));
+    }
+    let name = dialect::queue_of_prefix("", queue);
+    broker.storage.place(&Address { kind: Some(Kind::Queue), name, ..Address::default() }, Intent::Put)
+}
+
+fn place_of_job(broker: &mut Broker, name: &str, is_topic: bool) -> Result<Placed, Refusal> {
+    match is_topic {
+        true => broker.storage.place(&Address::parse(name, Some(Kind::Topic))?, Intent::Put),
+        false => place(broker, name),
+    }
+}
+
+/// Schedules a job for the times that count from its send. The old broker does not tell how often it has delivered a job, so the
+/// times that have passed count as delivered, except for the last one.
+fn schedule(broker: &mut Broker, placed: Placed, mut message: Incoming, sent: WallMs) -> Result<(), Refusal> {
+    let now = broker.storage.state.now.wall;
+    let age = if sent == 0 { 0 } else { now.saturating_sub(sent) };
+    match (message.repeat.as_deref_mut(), message.delay) {
+        (Some(repeat), _) if repeat.cron.is_empty() => {
+            let passed = age.saturating_sub(repeat.wait).div_ceil(repeat.period.max(1));
+            let passed = repeat.count.map_or(passed, |count| passed.min(count.into()));
+            repeat.wait =
+                repeat.wait.saturating_add(passed.saturating_mul(repeat.period)).saturating_sub(age);
+            repeat.made = u32::try_from(passed).unwrap_or(u32::MAX);
+        }
+        (None, Some(Delay::For(wait))) => {
+            // Its time to live counts from the delivery.
+            message.postpone_expiry(wait.max(age), now)?;
+            message.delay = Some(Delay::Until(now.saturating_add(wait.saturating_sub(age))));
+        }
+        _ => {}
+    }
+    let admitted = broker.admit_sent(Source::Broker, placed, &Options::default(), &mut message)?;
+    broker.let_in(Sender::Broker, admitted, Sent::New(message.message));
+    Ok(())
 }
 
 fn dead_letter(

@@ -70,13 +70,17 @@ pub(super) fn list_demand(state: &State) -> Response {
     };
     let view = |(key, broker, wanted): (&Key, BrokerId, &postroad_network::Wanted)| DemandView {
         kind: match key {
-            Key::Queue(_) => "queue",
+            Key::Queue(_) | Key::QueuePattern(_) => "queue",
             Key::Topic(_) => "topic",
             Key::Channel(_) => "channel",
             Key::Link(_) => "link",
             _ => "broker",
         },
-        name: key.wire_name().into_owned(),
+        name: if matches!(key, Key::QueuePattern(_)) {
+            key.name().to_string()
+        } else {
+            key.wire_name().into_owned()
+        },
         broker: network.name(broker).map_or_else(|| broker.to_string(), |name| name.to_string()),
         consumers: wanted.consumers,
         selectors: wanted.selectors().iter().map(|selector| selector.to_string()).collect(),
@@ -84,7 +88,9 @@ pub(super) fn list_demand(state: &State) -> Response {
     Response::Demand {
         items: network
             .all_demand()
-            .filter(|(key, ..)| postroad_network::temporary_of(key).is_none())
+            .filter(|(key, ..)| {
+                postroad_network::temporary_of(key).is_none() && !matches!(key, Key::VirtualQueue(_))
+            })
             .map(view)
             .collect(),
     }

@@ -135,6 +135,10 @@ pub(super) fn make_native(
     }
     check_object_name(name)?;
     settings.check(name)?;
+    if settings.need_level_3() {
+        let feature = "the settings 'expiry_queue', 'retry_rejected' and 'discard_non_persistent'";
+        super::policies::check_level(&storage.state, name, feature)?;
+    }
     for selector in settings.earlier.iter().map(|(_, selector)| selector).chain([&settings.selector]) {
         storage.state.storable_selector(selector.as_deref())?;
     }

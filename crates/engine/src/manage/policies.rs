@@ -109,11 +109,7 @@ pub(super) fn after_reload(state: &State, file: &Declared) -> Result<PolicySet, 
         patterns.insert(policy.pattern(), name).map_or(Ok(()), |other| Err(same_pattern(name, other)))?;
     }
     if file.defaults.need_level_3() {
-        check_level(
-            state,
-            "[defaults]",
-            "the settings 'max_bytes' and 'block_when_full', or 'count_released'",
-        )?;
+        check_level(state, "[defaults]", postroad_model::settings::QueueSettings::OF_LEVEL_3)?;
     }
     Ok(policies)
 }

@@ -96,8 +96,8 @@ fn check_queue(state: &State, name: &str, settings: &QueueSettings) -> Result<()
             "a member of this cluster does not know the setting 'advertise': upgrade all members first";
         return Err(Refusal::new(Code::NotSupported, name, text));
     }
-    if settings.max_bytes > 0 || settings.block_when_full {
-        policies::check_level(state, name, "the settings 'max_bytes' and 'block_when_full'")?;
+    if settings.need_level_3() {
+        policies::check_level(state, name, QueueSettings::OF_LEVEL_3)?;
     }
     if let Some(trigger) = &settings.trigger {
         policies::check_level(state, name, "the setting 'trigger'")?;
@@ -105,9 +105,6 @@ fn check_queue(state: &State, name: &str, settings: &QueueSettings) -> Result<()
             let text = format!("'{name}' can't be its own initiation queue: name another queue");
             return Err(Refusal::new(Code::BadValue, name, text));
         }
-    }
-    if settings.count_released {
-        policies::check_level(state, name, "the setting 'count_released'")?;
     }
     Ok(())
 }

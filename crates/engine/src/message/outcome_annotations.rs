@@ -139,6 +139,20 @@ impl Storage {
         Ok(())
     }
 
+    /// Marks a rejected message that is to be delivered again. Without room for the mark it is delivered all the same.
+    pub(crate) fn mark_retry(
+        &mut self,
+        store: StoreKey,
+        source: Source,
+        delivery: (u64, EventId),
+        delay: u64,
+    ) {
+        let mark = crate::client::redelivery::retry_annotation(delay);
+        if let Err(refusal) = self.annotate(store, source, &[delivery], &mark) {
+            tracing::warn!(error = %refusal, "a rejected message is delivered again without its mark, so its client may reject it unread");
+        }
+    }
+
     fn record_outcome_annotations(
         &mut self,
         store: StoreKey,

@@ -1,7 +1,8 @@
 //! Outcomes of a queue's messages: a consumer accepts, releases, modifies or rejects them (AK-2, AK-3).
 
 use crate::broker::Broker;
-use crate::client::redelivery::{Fate, Return, Tries};
+use crate::client::consumer::Source;
+use crate::client::redelivery::{Fate, Return, Tries, retries};
 use crate::command::{ConsumerKey, Settlement};
 use crate::scheduler::Task;
 use crate::store::event_log::Hold;
@@ -41,6 +42,10 @@ impl Broker {
             }
             Settlement::Rejected { reason } => {
                 for &(_, id) in closed {
+                    if self.retries_rejected(key, id) {
+                        self.return_to_queue(key, consumer, id, Return::Rejected);
+                        continue;
+                    }
                     let text = reason.clone().unwrap_or_else(|| self.rejected_by(consumer));
                     self.clients.remember_return(&self.storage.state, consumer, (key, id), "rejected it");
                     self.dead_letter_from_queue(key, id, Code::Rejected, &text);
@@ -48,6 +53,15 @@ impl Broker {
             }
         }
         self.storage.work.schedule(Task::Dispatch(key));
+    }
+
+    /// Whether a rejected message has an attempt left (POL-10).
+    fn retries_rejected(&self, key: StoreKey, id: EventId) -> bool {
+        let store = &self.storage.state.stores[key];
+        store
+            .log
+            .get(id)
+            .is_some_and(|entry| retries(&store.expect_queue().settings.redelivery, entry.counted()))
     }
 
     /// The message is not to be offered to this consumer again. It stays for others, also for those to come (AK-3).
@@ -85,6 +99,9 @@ impl Broker {
         }
         match fate {
             Fate::Again { delay } => {
+                if back == Return::Rejected {
+                    self.storage.mark_retry(key, Source::Queue, (0, id), delay);
+                }
                 if let Some(queue) = self.storage.state.store_mut(key).and_then(|store| store.queue_mut()) {
                     queue.returned_up_to = queue.returned_up_to.max(id);
                 }

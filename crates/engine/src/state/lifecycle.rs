@@ -61,11 +61,13 @@ impl Engine {
         gossip::make_network(&mut self.broker.storage.state);
         demand::find_made_queues(&mut self.broker.storage.state);
         topic::network::note_definitions(self.storage());
+        virtual_topic::review::note_all(self.storage());
         parked::find_parked(self.storage());
         self.storage().dead_letter_queue();
         if std::mem::take(&mut self.broker.storage.state.crashed) {
             self.storage().suspect_deliveries();
         }
+        virtual_topic::review::review_due(&mut self.broker);
         if self.state().stores.of_first_use() > 0 {
             self.storage().watch_unused();
         }
@@ -118,6 +120,8 @@ impl Broker {
         {
             self.delete_object_now(filling);
         }
+        virtual_topic::review::note_store(&mut self.storage, key);
+        routing::wildcards::note_queue(&mut self.storage, &name);
         self.announce_temporary(key, false);
         if self.storage.state.stores[key].owner.is_some() {
             crate::link::foreign::note_temporary(&mut self.storage, key, false);

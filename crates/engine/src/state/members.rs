@@ -33,6 +33,8 @@ impl Engine {
     pub fn raise_level(&mut self, level: u8) {
         if level > self.level() {
             self.storage().record_level(level);
+            crate::topic::virtual_topic::review::note_all(self.storage());
+            crate::link::roster::announce_capabilities(&mut self.storage().state);
             self.storage().record_baseline();
             self.storage().work.commit();
         }

@@ -37,6 +37,11 @@ const fn ends_the_link(code: Code) -> bool {
     code.is_for_room() || matches!(code, Code::NotAuthorized | Code::BadTopic)
 }
 
+/// Whether `discard_non_persistent` drops a message that its consumers have failed (POL-11).
+const fn is_dropped(settings: &RedeliverySettings, event: &StoredEvent, code: Code) -> bool {
+    matches!(code, Code::Rejected | Code::MaxAttempts) && !settings.keeps_dead(event.durable)
+}
+
 /// Whether an event is a dead letter because its time was over.
 pub(crate) fn has_expired_before(event: &StoredEvent) -> bool {
     let dead = event.extra.as_ref().and_then(|extra| extra.dead.as_ref());
@@ -73,7 +78,9 @@ impl Broker {
         let per = if source.is_hidden { named_object.as_deref().unwrap_or(&source.name) } else { &known_as };
         let target = self.storage.state.dead_letter_target(&queue.settings.redelivery, per);
         let cause = Cause { code, text: text.to_owned(), component, named_object, annotations: None };
-        if self.dead_letter_copy(key, id, &target, &cause) {
+        let is_dropped =
+            store.log.get(id).is_some_and(|it| is_dropped(&queue.settings.redelivery, it.event(), code));
+        if is_dropped || self.dead_letter_copy(key, id, &target, &cause) {
             self.storage.state.count(key, |c| c.dead_lettered_total += 1);
             self.take_out(key, &[id], Removal::DeadLettered);
         } else {
@@ -97,7 +104,9 @@ impl Broker {
         let component = state.component(name);
         let annotations = self.storage.state.added_at_reader(key, id).map(|added| added.section.clone());
         let cause = Cause { code, text: text.to_owned(), component, named_object, annotations };
-        if self.dead_letter_copy(store, id, &target, &cause) {
+        let entry = self.storage.state.stores[store].log.get(id);
+        let is_dropped = entry.is_some_and(|it| is_dropped(&state.settings.redelivery, it.event(), code));
+        if is_dropped || self.dead_letter_copy(store, id, &target, &cause) {
             if let Some(state) = self.storage.state.objects.get_mut(&object) {
                 state.dead_lettered += 1;
             }
@@ -254,13 +263,17 @@ impl Broker {
     /// if nothing can: then it must stay. What expires again goes to no expiry queue: two of them could be each other's,
     /// and it would never rest (DLQ-5).
     pub(crate) fn dead_letter_removed(&mut self, key: StoreKey, event: &StoredEvent, cause: &Cause) -> bool {
-        if self.storage.state.stores[key].made_by == MadeBy::Transit {
+        let queue = self.storage.state.stores[key].queue();
+        let is_kept = queue.is_none_or(|queue| queue.settings.redelivery.keeps_dead(event.durable));
+        if cause.code == Code::Expired && !self.expire_for_subscriptions(key, event, cause) {
+            return false;
+        } else if self.storage.state.stores[key].made_by == MadeBy::Transit {
             hooks::make_expiry_queue(&mut self.storage, key);
-        } else if cause.code == Code::Expired && !has_expired_before(event) {
+        } else if cause.code == Code::Expired && is_kept && !has_expired_before(event) {
             self.storage.provide_expiry_queue(key);
         }
         let store = &self.storage.state.stores[key];
-        let expiry_queue = store.expiry_queue().filter(|_| cause.code == Code::Expired);
+        let expiry_queue = store.expiry_queue().filter(|_| cause.code == Code::Expired && is_kept);
         let is_wanted = expiry_queue.is_some() || store.dead_event_store().is_some();
         if !is_wanted || self.storage.state.is_dead_event_store(store) {
             return true;
@@ -355,7 +368,7 @@ impl Broker {
 
 impl Storage {
     /// The dead-letter queue of this name, made now if it is not there (AK-8: one always exists).
-    fn dead_letter_queue_named(&mut self, name: &str) -> StoreKey {
+    pub(super) fn dead_letter_queue_named(&mut self, name: &str) -> StoreKey {
         if let Some(&key) = self.state.queues.get(name) {
             return key;
         }

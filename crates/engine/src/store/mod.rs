@@ -11,6 +11,7 @@ mod resting;
 pub(crate) mod schedule;
 pub(crate) mod sent_marks;
 pub(crate) mod stores;
+mod subscription_expiry;
 pub(crate) mod temporary;
 pub(crate) mod unused;
 

@@ -370,7 +370,8 @@ fn a_publication_that_is_drained_for_a_neighbour_does_not_come_back() {
     let mut message = super::script::drafts("1").remove(0).incoming();
     message.to = Some("t/x".into());
     let backlog = Box::new(Backlog::Neighbour { name: "b".into(), topic: "t/#".into() });
-    let messages = vec![Drained { digest: 1, message, passed: Vec::new(), unusable: None }];
+    let messages =
+        vec![Drained { digest: 1, job: None, sent: 0, message, passed: Vec::new(), unusable: None }];
     net.brokers[0].ask(Request::Console(ConsoleRequest::Drain { backlog, messages })).unwrap();
     pass(&mut net, 40);
     for (broker, got) in [(0, "got S ="), (1, "got S = 1"), (2, "got S = 1")] {

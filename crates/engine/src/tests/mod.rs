@@ -4,6 +4,7 @@
 mod broker;
 mod script;
 
+mod activemq_policies;
 mod addresses;
 mod advertised;
 mod ahead;
@@ -67,7 +68,9 @@ mod turns;
 mod twin_topics;
 mod twins;
 mod users;
+mod virtual_topics;
 mod wild;
+mod wildcard_demand;
 mod xa;
 
 use bytes::Bytes;

@@ -6,6 +6,7 @@
 //! publish c 1..3 4{color=R} x{id=X,prio=9,ttl=50,mem,to=q,group=g,seq=-1} by=client       5{delay=100} 6{until=1000100}
 //! consume A c::d credit=5 conn=X selector="..." durable=S browse presettled no_local priority=1 start=4
 //!     shared=S|global=S (for all clients)     composite (the address is a list or a wildcard: `w.*,topic://t`)
+//!     from=TOPIC (the consumer asks that the topic fills its queue)
 //!     expiry=never|link-detach|session-end|connection-close[,SECONDS]     expire A (leaves, its time begins)
 //! got A = 1 2*1                           new deliveries; *N is the delivery count
 //! got A = 1[k=v;l=w]*1                    with annotations of its own
@@ -333,7 +334,7 @@ fn consume(broker: &mut Broker, rest: &[&str]) -> Done {
         must_exist: false,
         prefetch: 0,
         may_be_queue: false,
-        virtual_topic: None,
+        virtual_topic: option(rest, "from").map(str::to_owned),
         named_object: None,
         label: None,
         skips_retained: false,

@@ -13,7 +13,7 @@ use crate::state::State;
 use crate::storage::Storage;
 use crate::store::dead_letter::Cause;
 use crate::topic::mq::header::header_for;
-use crate::topic::{network, retained};
+use crate::topic::{network, retained, virtual_topic};
 use postroad_model::address::{Address, Kind};
 use postroad_model::definition::{Form, topics_of_queue};
 use postroad_model::id::{BodyId, EventId, ObjectKey, StoreKey};
@@ -41,7 +41,10 @@ pub(crate) fn put_into(broker: &mut Broker, key: ReaderKey, id: EventId) -> bool
     let (object, topics) = subscription_of(state, key);
     // An earlier reader may have removed the event.
     let Some(entry) = state.stores[object.store].log.get(id) else { return true };
-    let is_left_out = network::entry::leaves_out(state, object, entry.event());
+    let is_left_out = match topics.virtual_role {
+        Some(_) => virtual_topic::entry::leaves_out(broker, object, entry.event()),
+        None => network::entry::leaves_out(state, object, entry.event()),
+    };
     let (object, durable) = (object.key, object.settings.persistent && entry.on_disk());
     // This publication is a live one.
     let topics = TopicReader { marks_retained: false, ..topics.clone() };

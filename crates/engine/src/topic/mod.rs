@@ -58,6 +58,8 @@ pub(crate) struct Topics {
     pub(crate) receipts: receipts::Receipts,
     /// Subscriptions and retained publications of the network.
     pub(crate) network: network::Shared,
+    /// Queues of virtual topics that are to be reviewed.
+    pub(crate) virtual_queues: virtual_topic::Pending,
     /// The links as bridges name them in the publications that they send.
     topology: echo::Topology,
     /// Topics below those of streams to which programs published that do not use the stream.

@@ -45,7 +45,7 @@ pub(crate) fn has_local_topics(state: &State) -> bool {
 /// Settings for those who publish to a topic.
 pub(crate) fn topic_to_publish(state: &State, topic: &str) -> Result<TopicPlace, Refusal> {
     if !has_topic_settings(state) {
-        return Ok(TopicPlace { name: topic.into(), max_expiry: 0, content_type: None });
+        return Ok(TopicPlace { name: topic.into(), max_expiry: 0, content_type: None, retains: false });
     }
     if let Some((Switch::Disabled, object)) = topic_setting(state, topic, |settings| settings.publish) {
         let topic = shorten(topic);
@@ -56,7 +56,10 @@ pub(crate) fn topic_to_publish(state: &State, topic: &str) -> Result<TopicPlace,
     let max_expiry = topic_setting(state, topic, |settings| settings.max_expiry).map_or(0, |(most, _)| most);
     let content_type = topic_setting(state, topic, |settings| settings.content_type.clone());
     let content_type = content_type.and_then(|(kind, _)| Symbol::new(kind.as_str()).ok());
-    Ok(TopicPlace { name: topic.into(), max_expiry, content_type })
+    let mut patterns = state.settings.retain_topics.iter();
+    let retains =
+        !topic.starts_with('$') && patterns.any(|it| postroad_model::name::queue_pattern_matches(it, topic));
+    Ok(TopicPlace { name: topic.into(), max_expiry, content_type, retains })
 }
 
 /// Settings for those who subscribe to a filter: it stands where its first wildcard is.
@@ -85,7 +88,7 @@ pub(crate) fn topics_to_subscribe(state: &State, filter: &str) -> Result<TopicPl
             format!("nobody may subscribe to '{filter}': the topic object '{object}' has subscribe disabled");
         return Err(Refusal::new(Code::SubscribeInhibited, filter, text));
     }
-    Ok(TopicPlace { name: filter.into(), max_expiry: 0, content_type: None })
+    Ok(TopicPlace { name: filter.into(), max_expiry: 0, content_type: None, retains: false })
 }
 
 /// Refuses a filter as ActiveMQ writes it: it would be one topic here, and its subscriber would get nothing.
@@ -105,7 +108,9 @@ pub(crate) fn check_no_foreign_wildcards(state: &State, address: &Address) -> Re
 
 /// Whether any topic object says something, so that settings have to be looked up.
 pub(crate) fn has_topic_settings(state: &State) -> bool {
-    !state.topics.objects.is_empty() || state.definitions.contains_key(&(Noun::Topic, BASE_TOPIC.to_owned()))
+    !state.topics.objects.is_empty()
+        || !state.settings.retain_topics.is_empty()
+        || state.definitions.contains_key(&(Noun::Topic, BASE_TOPIC.to_owned()))
 }
 
 /// The topic string of a topic object. The three objects of the root are always there (STR-17).

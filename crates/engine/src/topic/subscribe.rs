@@ -172,7 +172,7 @@ pub(crate) fn file_filter(storage: &mut Storage, object: ObjectKey, begins: bool
         storage.state.fanout.filters.remove(&topics.filter, &reader);
         storage.state.topics.remembered -= cost;
     }
-    if !topics.is_local {
+    if topics.asks_peers() {
         let (filter, to, durable) = (topics.filter.clone(), topics.to.clone(), object.settings.persistent);
         let is_native = object.owner == Owner::Native;
         abroad::note_topics(storage, &filter, begins, durable);

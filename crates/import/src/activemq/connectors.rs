@@ -192,8 +192,8 @@ impl Importer<'_> {
                     self.reading.known(element, &[(&["limit", "percentLimit", "name"], Fate::Needless, "")]);
                 }
                 _ => {
-                    let names = &["sendFailIfNoSpace", "sendFailIfNoSpaceAfterTimeout"];
-                    let note = "producers wait while memory is short, and are refused at once at the limit of the disk";
+                    let names = &super::flow_control::SEND_FAILS;
+                    let note = "except at a queue's memoryLimit, producers wait while memory is short, and are refused at once at the limit of the disk";
                     self.reading.known(element, &[(names, Fate::Missing, note)]);
                 }
             }
@@ -300,7 +300,7 @@ pub(super) fn host_and_port(text: &str, default: u16) -> Option<(&str, u16)> {
 }
 
 /// Reads `20 mb`, `1gb` or a number of bytes.
-fn bytes(text: &str) -> Option<u64> {
+pub(super) fn bytes(text: &str) -> Option<u64> {
     let text = text.trim().to_lowercase();
     let digits = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
     let (number, unit) = text.split_at_checked(digits)?;

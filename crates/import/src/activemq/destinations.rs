@@ -9,13 +9,6 @@ use postroad_model::address::{Address, Kind};
 use postroad_model::name::{check_channel_name, normalise_channel_name, queue_pattern_matches};
 use std::collections::BTreeSet;
 
-/// A rule by which the queue `Consumer.NAME.TOPIC` gets what is sent to the topic.
-pub(super) struct VirtualTopic {
-    topics: String,
-    /// The pattern before the topic's name, such as `Consumer.*`.
-    prefix: String,
-}
-
 impl Importer<'_> {
     /// Collects the topics that the file names anywhere.
     pub(super) fn named_topics(&mut self, root: Element<'_>) {
@@ -77,10 +70,6 @@ impl Importer<'_> {
             let defined = self.out.define(Head::Queue, name, &settings, &self.queue_base);
             defined.map_err(|refusal| refusal.message)?;
             self.queues.insert(name.to_owned());
-            if let Some(topic) = self.virtual_topic(name) {
-                self.join(&topic, &address(Kind::Queue, name), None)?;
-                return Ok(format!("[[queue]], joined to the channel '{topic}'"));
-            }
         }
         Ok("[[queue]]".to_owned())
     }
@@ -102,48 +91,6 @@ impl Importer<'_> {
         self.topic(topic)?;
         let source = normalise_channel_name(topic);
         self.out.join(&format!("{source}->{}", to.name), &source, to, filter)
-    }
-
-    /// Reads which topics are virtual; it is those below `VirtualTopic` where nothing is said.
-    pub(super) fn virtual_topics(&mut self, broker: Element<'_>) {
-        let explicit: Vec<Element<'_>> =
-            interceptors(broker).filter(|rule| tag(*rule) == "virtualTopic").collect();
-        for rule in &explicit {
-            let topics = self.reading.text(*rule, "name").unwrap_or_else(|| ">".to_owned());
-            let prefix = self.reading.text(*rule, "prefix").unwrap_or_else(|| "Consumer.*.".to_owned());
-            let prefix = prefix.trim_end_matches('.').to_owned();
-            let note = "queues of this file are joined to their topic; for others use 'postroad join create TOPIC QUEUE'";
-            self.reading.note(*rule, Fate::Changed, note);
-            for name in ["name", "prefix"] {
-                self.reading.attribute(*rule, name, Fate::Changed, note);
-            }
-            let (fate, note) = match self.reading.flag(*rule, "selectorAware") {
-                Some(true) => (Fate::Missing, "write the consumers' selector as the filter of the join"),
-                _ => (Fate::Needless, ""),
-            };
-            self.reading.attribute(*rule, "selectorAware", fate, note);
-            self.virtual_topics.push(VirtualTopic { topics, prefix });
-        }
-        // Interceptors of the file replace the default one.
-        let has_own = children(broker).any(|block| tag(block) == "destinationInterceptors");
-        if !has_own && self.reading.is(broker, "useVirtualTopics") != Some(false) {
-            let note = "a queue Consumer.NAME.VirtualTopic.TOPIC that this file does not name needs 'postroad join create TOPIC QUEUE'";
-            self.reading.note(broker, Fate::Changed, note);
-            self.virtual_topics
-                .push(VirtualTopic { topics: "VirtualTopic.>".to_owned(), prefix: "Consumer.*".to_owned() });
-        }
-    }
-
-    /// The virtual topic from which a queue is filled.
-    fn virtual_topic(&self, queue: &str) -> Option<String> {
-        self.virtual_topics.iter().find_map(|rule| {
-            let levels = rule.prefix.split('.').count();
-            let (at, _) = queue.match_indices('.').nth(levels - 1)?;
-            let (prefix, topic) = (queue.get(..at)?, queue.get(at + 1..)?);
-            let found =
-                queue_pattern_matches(&rule.prefix, prefix) && queue_pattern_matches(&rule.topics, topic);
-            found.then(|| topic.to_owned())
-        })
     }
 }
 

@@ -4,6 +4,7 @@ mod cleaning;
 mod composites;
 mod connectors;
 mod destinations;
+mod flow_control;
 mod links;
 mod patterns;
 mod policy;
@@ -11,6 +12,7 @@ mod policy_tables;
 mod redelivery;
 mod security;
 mod uri;
+mod virtual_topics;
 
 use crate::document::{Document, Head};
 use crate::xml::{self, Element, Known, Reading, children, tag};
@@ -67,11 +69,7 @@ const BROKER: &[Known] = &[
         "messages do not carry the name of their user",
     ),
     (&["deleteAllMessagesOnStartup"], Fate::Missing, "messages survive a restart"),
-    (
-        &["monitorConnectionSplits", "splitSystemUsageForProducersConsumers", "useVirtualTopics"],
-        Fate::Needless,
-        "",
-    ),
+    (&["monitorConnectionSplits", "splitSystemUsageForProducersConsumers"], Fate::Needless, ""),
 ];
 
 /// Imports the text.
@@ -100,8 +98,10 @@ struct Importer<'o> {
     /// The settings of each `policyEntry` and `redeliveryPolicy` for queues, by name or pattern.
     policies: BTreeMap<String, QueueSettings>,
     redeliveries: BTreeMap<String, RedeliverySettings>,
-    /// The dead-letter queue of each `policyEntry` for topics, if it has one.
-    topic_policies: BTreeMap<String, Option<String>>,
+    /// The dead-letter settings of each `policyEntry` for topics.
+    topic_policies: BTreeMap<String, QueueSettings>,
+    /// The patterns of the topics that keep their last publication.
+    last_images: BTreeSet<String>,
     /// The time after which an unused queue goes, in milliseconds. 0: never.
     delete_after: u64,
     /// The patterns of the queues that go so.
@@ -110,7 +110,6 @@ struct Importer<'o> {
     composite_queues: BTreeSet<String>,
     /// The topics that the file names.
     topics: BTreeSet<String>,
-    virtual_topics: Vec<destinations::VirtualTopic>,
     queues: BTreeSet<String>,
     channels: BTreeSet<String>,
     topic_objects: BTreeSet<String>,
@@ -133,7 +132,9 @@ impl<'o> Importer<'o> {
             max_priority: 0,
             ..QueueSettings::default()
         };
-        original.redelivery.max_delivery_attempts = redelivery::ATTEMPTS;
+        // Only clients give up on a message.
+        original.redelivery.max_delivery_attempts = -1;
+        original.redelivery.discard_non_persistent = true;
         Self {
             reading,
             out: Document::default(),
@@ -143,11 +144,11 @@ impl<'o> Importer<'o> {
             policies: BTreeMap::new(),
             redeliveries: BTreeMap::new(),
             topic_policies: BTreeMap::new(),
+            last_images: BTreeSet::new(),
             delete_after: 0,
             deleted: BTreeSet::new(),
             composite_queues: BTreeSet::new(),
             topics: BTreeSet::new(),
-            virtual_topics: Vec::new(),
             queues: BTreeSet::new(),
             channels: BTreeSet::new(),
             topic_objects: BTreeSet::new(),
@@ -239,14 +240,12 @@ impl<'o> Importer<'o> {
             };
             self.reading.attribute(broker, "persistent", Fate::Taken, note);
         }
-        self.out.table(Head::Broker).set("dead_letter_queue", DEAD_LETTERS);
+        self.out.table(Head::Broker).set("dead_letter_queue", DEAD_LETTERS).set("reply_routing", "demand");
         self.policies(broker);
         self.virtual_topics(broker);
         self.find_composite_queues(broker);
         self.write_defaults();
-        let note = "unlike in ActiveMQ by default, messages that are not persistent become dead letters too, also when they expire; \
-                    the broker counts failed deliveries, and repeats them at once unless there is a redelivery_delay";
-        self.reading.note(broker, Fate::Changed, note);
+        self.reading.note(broker, Fate::Taken, "[broker]");
         for block in children(broker) {
             match tag(block) {
                 "destinations" => self.destinations(block),

@@ -1,8 +1,13 @@
 //! Reads the policy entries of destinations, and their dead-letter strategies.
 
+use super::patterns::destinations;
+use super::policy_tables::ALL_TOPICS;
 use super::{DEAD_LETTERS, Importer};
 use crate::Fate;
+use crate::document::Head;
 use crate::xml::{Element, Known, children, tag};
+use postroad_model::definition::{PolicySettings, PolicyTarget};
+use postroad_model::fields::Settings;
 use postroad_model::inherit::NAME_PLACEHOLDER;
 use postroad_model::name::check_queue_name;
 use postroad_model::settings::QueueSettings;
@@ -46,11 +51,7 @@ const ENTRY: &[Known] = &[
     ),
     (&["prioritizedMessages"], Fate::Missing, "subscribers get messages in the order of publication"),
     (&["strictOrderDispatch"], Fate::Missing, "consumers take turns, unless the queue is exclusive"),
-    (
-        &["queuePrefetch"],
-        Fate::Missing,
-        "clients say how many messages they take at once; [broker] max_window bounds all",
-    ),
+    (&["queuePrefetch"], Fate::Needless, "the entry is for topics"),
     (
         &[
             "gcInactiveDestinations",
@@ -98,7 +99,6 @@ const STRATEGY: &[Known] = &[
         "the entry is for the other kind of destination",
     ),
     (&["enableAudit", "maxAuditDepth", "maxProducersToAudit"], Fate::Needless, ""),
-    (&["processNonPersistent"], Fate::Changed, "messages that are not persistent always become dead letters"),
     (&["expiration"], Fate::Missing, "dead letters do not expire"),
 ];
 
@@ -129,23 +129,23 @@ impl Importer<'_> {
             self.reading.attribute(*entry, "queue", Fate::Taken, "[defaults.queue]");
             let note = format!("the entry in line {} counts for all queues", self.reading.line(*entry));
             rest.iter().for_each(|other| self.reading.whole(*other, Fate::Missing, &note));
+            if tag_of_parent(*entry) == "defaultEntry" {
+                // A default entry counts for topics, too. The names of individual queues differ there.
+                let mut settings = self.queue_base.clone();
+                for name in [&mut settings.expiry_queue, &mut settings.redelivery.dead_letter_queue] {
+                    *name =
+                        name.as_ref().map(|name| name.replace("ActiveMQ.DLQ.Queue.", "ActiveMQ.DLQ.Topic."));
+                }
+                self.topic_policies.insert(ALL_TOPICS.to_owned(), settings);
+            }
             self.move_placeholders_to_policy();
         }
         for entry in others {
             let settings = self.policy(entry);
             let queues = self.policy_patterns(entry, false);
             self.policies.extend(queues.into_iter().map(|pattern| (pattern, settings.clone())));
-            let letters = settings.redelivery.dead_letter_queue.filter(|_| !entry.has_attribute("queue"));
             let topics = self.policy_patterns(entry, true);
-            if letters.is_none() {
-                self.reading.attribute(
-                    entry,
-                    "topic",
-                    Fate::Needless,
-                    "its subscriptions have the built-in settings",
-                );
-            }
-            self.topic_policies.extend(topics.into_iter().map(|pattern| (pattern, letters.clone())));
+            self.topic_policies.extend(topics.into_iter().map(|pattern| (pattern, settings.clone())));
         }
         self.redelivery(broker);
     }
@@ -156,6 +156,8 @@ impl Importer<'_> {
         self.reading.container(entry);
         if is_queue {
             self.queue_flags(entry, &mut settings);
+            self.queue_prefetch(entry, &mut settings);
+            self.memory_limit(entry, &mut settings);
         }
         self.reading.known(entry, ENTRY);
         for child in children(entry) {
@@ -168,6 +170,8 @@ impl Importer<'_> {
                         "every matching consumer gets its turn or its copy",
                     );
                 }
+                "pendingQueuePolicy" if settings.max_bytes > 0 => self.reading.container(child),
+                "subscriptionRecoveryPolicy" if self.last_image(entry, child) => {}
                 "pendingQueuePolicy"
                 | "pendingSubscriberPolicy"
                 | "pendingDurableSubscriberPolicy"
@@ -189,6 +193,25 @@ impl Importer<'_> {
             }
         }
         settings
+    }
+
+    /// Takes over a recovery policy that keeps the last publication of each topic. Returns whether it is one.
+    fn last_image(&mut self, entry: Element<'_>, block: Element<'_>) -> bool {
+        let list = self.reading.peek(entry, "topic");
+        let list = list
+            .or_else(|| (tag_of_parent(entry) == "defaultEntry").then(|| ">".to_owned()))
+            .unwrap_or_default();
+        let is_sound = |name: &&str| PolicySettings::of(PolicyTarget::Queue, name).conflicts().is_empty();
+        let topics: Vec<&str> = destinations(&list, true).map(|(name, _)| name).filter(is_sound).collect();
+        if topics.is_empty() || !children(block).any(|it| tag(it) == "lastImageSubscriptionRecoveryPolicy") {
+            return false;
+        }
+        self.last_images.extend(topics.into_iter().map(str::to_owned));
+        let all: Vec<&str> = self.last_images.iter().map(String::as_str).collect();
+        self.out.table(Head::Broker).set("retain_topics", all);
+        let note = "retain_topics: the last publication survives a restart, and new subscribers over STOMP, AMQP and MQTT get it unasked";
+        self.reading.whole(block, Fate::Changed, note);
+        true
     }
 
     fn queue_flags(&mut self, entry: Element<'_>, settings: &mut QueueSettings) {
@@ -248,15 +271,18 @@ impl Importer<'_> {
                 if !expired {
                     settings.expiry_queue = None;
                 }
-                let (fate, note) = match (expired, is_queue) {
-                    (true, true) => (Fate::Taken, "expiry_queue"),
-                    (true, false) => (Fate::Missing, "expired messages of subscriptions are dropped"),
-                    (false, _) => (Fate::Taken, "no expiry_queue: expired messages are dropped"),
-                };
-                self.reading.attribute(strategy, "processExpired", fate, note);
+                let note =
+                    if expired { "expiry_queue" } else { "no expiry_queue: expired messages are dropped" };
+                self.reading.attribute(strategy, "processExpired", Fate::Taken, note);
             }
-            if self.reading.is(strategy, "processNonPersistent") == Some(true) {
-                self.reading.attribute(strategy, "processNonPersistent", Fate::Taken, "as by default");
+            if let Some(is_kept) = self.reading.flag(strategy, "processNonPersistent") {
+                settings.redelivery.discard_non_persistent = !is_kept;
+                self.reading.attribute(
+                    strategy,
+                    "processNonPersistent",
+                    Fate::Taken,
+                    "discard_non_persistent",
+                );
             }
             self.reading.known(strategy, STRATEGY);
         }

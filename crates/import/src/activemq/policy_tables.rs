@@ -13,11 +13,40 @@ use postroad_model::settings::QueueSettings;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The settings that a `policyEntry` decides.
-const OF_ENTRY: [&str; 5] =
-    ["dead_letter_queue", "exclusive", "expiry_queue", "max_priority", "persist_count_before_delivery"];
+const OF_ENTRY: [&str; 9] = [
+    "block_when_full",
+    "dead_letter_queue",
+    "default_prefetch",
+    "discard_non_persistent",
+    "exclusive",
+    "expiry_queue",
+    "max_bytes",
+    "max_priority",
+    "persist_count_before_delivery",
+];
+/// Those of them that subscriptions have.
+const OF_TOPIC_ENTRY: [&str; 3] = ["dead_letter_queue", "discard_non_persistent", "expiry_queue"];
 /// The settings that a `redeliveryPolicy` decides.
-const OF_REDELIVERY: [&str; 4] =
-    ["max_delivery_attempts", "max_redelivery_delay", "redelivery_delay", "redelivery_multiplier"];
+const OF_REDELIVERY: [&str; 5] = [
+    "max_delivery_attempts",
+    "max_redelivery_delay",
+    "redelivery_delay",
+    "redelivery_multiplier",
+    "retry_rejected",
+];
+/// The pattern of the policy that gives all subscriptions ActiveMQ's defaults.
+pub(super) const ALL_TOPICS: &str = "#";
+
+/// The settings of a queue, with those that are left out at their defaults.
+fn show_all(settings: &QueueSettings) -> Members {
+    let mut members = show(settings);
+    for switch in ["block_when_full", "discard_non_persistent", "retry_rejected"] {
+        members.entry(switch).or_insert(false.into());
+    }
+    members.entry("max_bytes").or_insert(0.into());
+    members.entry("default_prefetch").or_insert(1_000.into());
+    members
+}
 
 /// Topics of ActiveMQ have dots between their levels.
 fn topic_pattern(name: &str) -> String {
@@ -30,9 +59,9 @@ fn complete(
     keys: &[&str],
     base: &QueueSettings,
 ) -> Vec<(String, Members)> {
-    let base = show(base);
+    let base = show_all(base);
     let mut entries: Vec<(String, Members)> =
-        entries.map(|(pattern, settings)| (pattern, show(&settings))).collect();
+        entries.map(|(pattern, settings)| (pattern, show_all(&settings))).collect();
     let is_used = |key: &&&str| entries.iter().any(|(_, settings)| settings.get(**key) != base.get(**key));
     let used: Vec<&&str> = keys.iter().filter(is_used).collect();
     for (_, settings) in &mut entries {
@@ -114,11 +143,18 @@ impl Importer<'_> {
         for (pattern, mut settings) in entries.into_iter().chain(redeliveries) {
             tables.entry((PolicyTarget::Queue, pattern)).or_default().append(&mut settings);
         }
-        if self.topic_policies.values().any(Option::is_some) {
-            for (pattern, letters) in &self.topic_policies {
-                let settings = Members::from_iter([("dead_letter_queue".to_owned(), letters.clone().into())]);
-                tables.insert((PolicyTarget::Subscription, pattern.clone()), settings);
-            }
+        let all_topics = self.topic_policies.remove(ALL_TOPICS).unwrap_or_else(|| self.original.clone());
+        for (pattern, settings) in
+            complete(self.topic_policies.clone().into_iter(), &OF_TOPIC_ENTRY, &all_topics)
+        {
+            tables.insert((PolicyTarget::Subscription, pattern), settings);
+        }
+        // `[defaults]` does not reach the subscriptions of clients.
+        let keys = [&OF_TOPIC_ENTRY[..], &["max_delivery_attempts"]].concat();
+        for (pattern, settings) in
+            complete([(ALL_TOPICS.to_owned(), all_topics)].into_iter(), &keys, &QueueSettings::default())
+        {
+            tables.insert((PolicyTarget::Subscription, pattern), settings);
         }
         for ((target, pattern), settings) in tables.into_iter().filter(|(_, settings)| !settings.is_empty()) {
             let table = self.out.add(Head::Policy).set(target.key(), pattern);

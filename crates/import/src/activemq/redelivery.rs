@@ -7,7 +7,7 @@ use crate::xml::{Element, tag};
 use postroad_model::settings::RedeliverySettings;
 
 /// ActiveMQ's default: the first delivery, and six more.
-pub(super) const ATTEMPTS: i32 = 7;
+const ATTEMPTS: i32 = 7;
 
 /// ActiveMQ's default for both delays, in milliseconds.
 const DELAY: u64 = 1_000;
@@ -52,6 +52,9 @@ impl Importer<'_> {
     /// A policy inherits nothing from a wider one.
     fn redelivery_policy(&mut self, entry: Element<'_>) -> RedeliverySettings {
         let mut settings = self.original.redelivery.clone();
+        // The plugin acts when a client gives up.
+        settings.retry_rejected = true;
+        settings.max_delivery_attempts = ATTEMPTS;
         let reading = &mut self.reading;
         if let Some(count) = reading.number(entry, "maximumRedeliveries", -1..=i32::MAX - 1) {
             settings.max_delivery_attempts = if count < 0 { -1 } else { count + 1 };
@@ -104,6 +107,7 @@ impl Importer<'_> {
 /// Copies the settings that a `redeliveryPolicy` decides.
 const fn copy_attempts(from: &RedeliverySettings, to: &mut RedeliverySettings) {
     to.max_delivery_attempts = from.max_delivery_attempts;
+    to.retry_rejected = from.retry_rejected;
     to.redelivery_delay = from.redelivery_delay;
     to.max_redelivery_delay = from.max_redelivery_delay;
     to.redelivery_multiplier = from.redelivery_multiplier;

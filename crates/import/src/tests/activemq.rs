@@ -113,6 +113,7 @@ const BROKER: &str = r##"<?xml version="1.0"?>
 const CONFIG: &str = r##"[broker]
 name = "b1"
 dead_letter_queue = "ActiveMQ.DLQ"
+reply_routing = "demand"
 compatibility = "0.4"
 
 [[listener]]
@@ -160,8 +161,9 @@ enabled = true
 delete_after = "0s"
 
 [defaults.queue]
+discard_non_persistent = true
 expiry_queue = "ActiveMQ.DLQ"
-max_delivery_attempts = 7
+max_delivery_attempts = -1
 max_priority = 0
 
 [defaults.channel]
@@ -173,19 +175,22 @@ dead_letter_queue = "ActiveMQ.DLQ.Queue.{name}"
 exclusive = true
 expiry_queue = "ActiveMQ.DLQ.Queue.{name}"
 
+[[policy]]
+topic = "#"
+discard_non_persistent = true
+expiry_queue = "ActiveMQ.DLQ"
+max_delivery_attempts = -1
+
+[[virtual_topic]]
+topic = "VirtualTopic.>"
+prefix = "Consumer.*."
+needs_topic_permission = false
+
 [[queue]]
 name = "orders.eu"
 
 [[queue]]
-name = "Consumer.audit.VirtualTopic.orders"
-
-[[channel]]
-name = "VirtualTopic.orders"
-
-[[join]]
-name = "VirtualTopic.orders->Consumer.audit.VirtualTopic.orders"
-destination = "Consumer.audit.VirtualTopic.orders"
-source = "VirtualTopic.orders""##;
+name = "Consumer.audit.VirtualTopic.orders""##;
 
 #[test]
 fn a_broker_is_imported_with_everything_in_it() {
@@ -248,7 +253,7 @@ fn redelivery_of_the_broker_counts_the_first_delivery() {
         <defaultEntry><redeliveryPolicy maximumRedeliveries='3' useExponentialBackOff='true' backOffMultiplier='2'/></defaultEntry>
         </redeliveryPolicyMap></redeliveryPolicyMap></redeliveryPlugin></plugins></broker>";
     let written = tables(&activemq(text, &options()).unwrap());
-    let base = "[defaults.queue]\nexpiry_queue = \"ActiveMQ.DLQ\"\nmax_delivery_attempts = 4\nmax_priority = 0\nmax_redelivery_delay = \"30d\"\nredelivery_delay = \"1s\"\nredelivery_multiplier = 2.0";
+    let base = "[defaults.queue]\ndiscard_non_persistent = true\nexpiry_queue = \"ActiveMQ.DLQ\"\nmax_delivery_attempts = 4\nmax_priority = 0\nmax_redelivery_delay = \"30d\"\nredelivery_delay = \"1s\"\nredelivery_multiplier = 2.0\nretry_rejected = true";
     assert!(written.contains(base), "{written}");
     let slow = "queue = \"slow\"\nmax_delivery_attempts = -1\nmax_redelivery_delay = \"\"\nredelivery_delay = \"5s\"\nredelivery_multiplier = 1.0";
     assert!(written.contains(slow), "{written}");
@@ -293,5 +298,5 @@ fn the_default_redelivery_holds_for_queues_with_another_policy() {
     let text = tables(&activemq(source, &options()).unwrap());
     let attempts: Vec<_> =
         text.lines().filter_map(|line| line.strip_prefix("max_delivery_attempts = ")).collect();
-    assert_eq!(attempts, ["-1", "3"], "{text}");
+    assert_eq!(attempts, ["-1", "3", "-1"], "the defaults, the queue B and all subscriptions: {text}");
 }

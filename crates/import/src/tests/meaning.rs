@@ -81,8 +81,12 @@ fn triggers_and_backout_thresholds_are_kept_or_named() {
 
 #[test]
 fn unsaid_defaults_of_activemq_are_written_or_named() {
-    let defaults =
-        ["+max_priority = 0", "+max_delivery_attempts = 7", "+delete_after = \"0s\"", "!not persistent"];
+    let defaults = [
+        "+max_priority = 0",
+        "+max_delivery_attempts = -1",
+        "+delete_after = \"0s\"",
+        "+discard_non_persistent = true",
+    ];
     expect(&broker(""), &defaults);
     expect(
         &broker(&policies("<policyEntry queue='a' prioritizedMessages='true'/>")),
@@ -98,6 +102,44 @@ fn unsaid_defaults_of_activemq_are_written_or_named() {
 }
 
 #[test]
+fn virtual_topics_keep_their_names_and_prefixes() {
+    let with = |rule: &str, plugins: &str| {
+        broker(&format!(
+            "<destinationInterceptors><virtualDestinationInterceptor><virtualDestinations><virtualTopic {rule}/>
+             </virtualDestinations></virtualDestinationInterceptor></destinationInterceptors><plugins>{plugins}</plugins>"
+        ))
+    };
+    let rule = "name='a.>,b' prefix='Readers.*.' selectorAware='true'";
+    let written =
+        |topic: &str| format!("+topic = \"{topic}\"\nprefix = \"Readers.*.\"\nselector_aware = true");
+    expect(&with(rule, ""), &[&written("a.>"), &written("b"), "-VirtualTopic"]);
+    expect(
+        &with(rule, "<virtualSelectorCacheBrokerPlugin/>"),
+        &["-selector_aware", "!selectorAware|not cached"],
+    );
+    expect(&with("prefix='>.'", ""), &["+virtual_topics = false", "!virtualTopic|prefix"]);
+    expect(
+        &activemq("<broker useVirtualTopics='false'/>", &options()).unwrap(),
+        &["+virtual_topics = false"],
+    );
+}
+
+#[test]
+fn a_memory_limit_bounds_only_a_queue_that_stays_in_memory() {
+    let limited = "<policyEntry queue='a.>' memoryLimit='1mb' queuePrefetch='1'><pendingQueuePolicy><vmQueueCursor/></pendingQueuePolicy></policyEntry>";
+    let entries = policies(&format!("{limited}<policyEntry queue='a.b.>' memoryLimit='1mb'/>"));
+    expect(
+        &broker(&entries),
+        &[
+            "+\"a.>\"\nblock_when_full = true\ndefault_prefetch = 1\nmax_bytes = \"1MiB\"",
+            "+\"a.b.>\"\nblock_when_full = false\ndefault_prefetch = 1000\nmax_bytes = 0",
+        ],
+    );
+    let refusing = "<systemUsage><systemUsage sendFailIfNoSpace='true'/></systemUsage>";
+    expect(&broker(&format!("{entries}{refusing}")), &["+max_bytes = \"1MiB\"", "-block_when_full"]);
+}
+
+#[test]
 fn composite_topics_forward_to_every_name_in_a_list() {
     let imported = broker(
         "<destinations><queue physicalName='Consumer.a.VirtualTopic.b'/></destinations>
@@ -105,7 +147,7 @@ fn composite_topics_forward_to_every_name_in_a_list() {
          <forwardTo><queue physicalName='billing, audit,topic://copy'/></forwardTo>
          </compositeTopic></virtualDestinations></virtualDestinationInterceptor></destinationInterceptors>",
     );
-    let joins = ["+\"orders->billing\"", "+\"orders->audit\"", "+channel://copy", "-VirtualTopic.b->"];
+    let joins = ["+\"orders->billing\"", "+\"orders->audit\"", "+channel://copy", "+virtual_topics = false"];
     expect(&imported, &joins);
     expect(&imported, &["!compositeTopic|subscribers", "!billing|does not split"]);
 }

@@ -25,15 +25,17 @@ pub const OUTLETS: [&str; 3] = ["dead_event_store", "dead_letter_queue", "expiry
 pub const INHERITANCE: &str = "inheritance";
 
 /// The fields of [`RedeliverySettings`].
-const REDELIVERY: [&str; 8] = [
+const REDELIVERY: [&str; 10] = [
     "dead_letter_per_source",
     "dead_letter_queue",
+    "discard_non_persistent",
     "max_delivery_attempts",
     "max_redelivery_delay",
     "persist_count_before_delivery",
     "redelivery_delay",
     "redelivery_multiplier",
     "redelivery_spread",
+    "retry_rejected",
 ];
 /// Settings that a queue in transit inherits besides [`REDELIVERY`]: they protect the broker, or concern only its own clients.
 const IN_TRANSIT: [&str; 8] = [
@@ -140,7 +142,7 @@ macro_rules! inherits {
 inherits! {
     QueueSettings: Queue, queue, |setting| !IDENTITY.contains(&setting);
     ChannelSettings: Channel, channel, |setting| !IDENTITY.contains(&setting);
-    NamedObjectSettings: Subscription, named_object, |setting| REDELIVERY.contains(&setting);
+    NamedObjectSettings: Subscription, named_object, |setting| REDELIVERY.contains(&setting) || setting == "expiry_queue";
 }
 
 /// The source of an effective value.

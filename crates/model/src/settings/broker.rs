@@ -68,11 +68,19 @@ impl Defaults {
     /// Whether they use a setting that cluster members below level 3 do not know.
     #[must_use]
     pub const fn need_level_3(&self) -> bool {
-        self.queue.max_bytes > 0
-            || self.queue.block_when_full
-            || self.queue.count_released
-            || self.channel.max_bytes > 0
+        self.queue.need_level_3() || self.named_object.need_level_3() || self.channel.max_bytes > 0
     }
+}
+
+/// Where replies go to a queue that a request names without a broker (RPL-1).
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum ReplyRouting {
+    /// To the broker where the request was sent, as in IBM MQ.
+    #[default]
+    Origin,
+    /// To the queue's consumers at any broker, as in ActiveMQ.
+    Demand,
 }
 
 /// Brokers that share channels: events go to each member that has subscribers, without any switch.
@@ -131,6 +139,14 @@ pub struct BrokerSettings {
     pub routing: Routing,
     /// Which other names an arriving message may be given.
     pub arrival_rename: ArrivalRename,
+    /// Where replies to requests of this broker's clients go.
+    pub reply_routing: ReplyRouting,
+    /// Whether any queue gets publications because of its name.
+    pub has_virtual_topics: bool,
+    /// The rules for that; the first one that covers a queue counts (VT-1).
+    pub virtual_topics: Vec<super::VirtualTopicRule>,
+    /// Patterns with dots of the topics on which each publication is retained.
+    pub retain_topics: Vec<String>,
     /// Links that a message may cross at most, whatever the links themselves allow (ARR-6).
     pub max_hops: u8,
     /// Queues that the broker makes at most for messages which only pass through it. Messages for further ones wait at the neighbour.
@@ -236,6 +252,10 @@ impl Default for BrokerSettings {
             default_xmitq: String::new(),
             routing: Routing::default(),
             arrival_rename: ArrivalRename::default(),
+            reply_routing: ReplyRouting::default(),
+            has_virtual_topics: true,
+            virtual_topics: Vec::new(),
+            retain_topics: Vec::new(),
             max_hops: 16,
             max_transit_queues: 10_000,
             changes: Changes::default(),

@@ -15,9 +15,10 @@ mod start;
 mod store;
 mod trigger;
 mod users;
+mod virtual_topic;
 
 pub use broker::{
-    ArrivalRename, BrokerSettings, Changes, Defaults, InterestRule, Routing, UnknownKind, Zone,
+    ArrivalRename, BrokerSettings, Changes, Defaults, InterestRule, ReplyRouting, Routing, UnknownKind, Zone,
 };
 pub use channel::{ChannelSettings, InterestFilter, PublishKey, Replay, Retention};
 pub use dead_letters::{DeadLetterAction, DeadLetterRule};
@@ -33,5 +34,6 @@ pub use start::Start;
 pub use store::{DedupeSettings, LateCopies, PublisherDedupe, Scope, StoreType};
 pub use trigger::{TriggerSettings, TriggerType};
 pub use users::{Limit, UserLimits};
+pub use virtual_topic::{VirtualRole, VirtualTopicRule};
 
 crate::described!(ChannelSettings, QueueSettings, NamedObjectSettings, JoinSettings);

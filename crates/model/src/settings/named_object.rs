@@ -108,6 +108,17 @@ pub struct TopicReader {
     /// Whether the messages in the queue are persistent; `None`: as they were published.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub persistence: Option<bool>,
+    /// For the queue of a virtual topic: why this broker fills it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub virtual_role: Option<super::VirtualRole>,
+}
+
+impl TopicReader {
+    /// Whether other brokers are asked for its topics.
+    #[must_use]
+    pub const fn asks_peers(&self) -> bool {
+        !self.is_local && matches!(self.virtual_role, None | Some(super::VirtualRole::Subscribing))
+    }
 }
 
 /// Settings of a named object.
@@ -151,6 +162,10 @@ pub struct NamedObjectSettings {
     /// How long it then waits for a consumer before it goes. Only clients set it.
     #[schemars(extend("x-unit" = "s"))]
     pub expiry_timeout: u32,
+    /// The queue that takes messages which expire while they wait for it. Not set: they are dropped.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("x-is" = "queue", "x-blank" = true))]
+    pub expiry_queue: Option<String>,
     /// Selectors that it had before an operator gave it another one, each with the last event to which it applies.
     #[schemars(skip)]
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -169,6 +184,12 @@ pub struct NamedObjectSettings {
 }
 
 impl NamedObjectSettings {
+    /// Whether they use a setting that cluster members below level 3 do not know.
+    #[must_use]
+    pub const fn need_level_3(&self) -> bool {
+        self.expiry_queue.is_some() || self.redelivery.need_level_3()
+    }
+
     /// Whether the selector of a consumer becomes the object's (SH-9).
     #[must_use]
     pub fn binds_selectors(&self) -> bool {
@@ -195,6 +216,7 @@ impl Default for NamedObjectSettings {
             enabled: true,
             expiry_policy: ExpiryPolicy::default(),
             expiry_timeout: 0,
+            expiry_queue: None,
             earlier: Vec::new(),
             topics: None,
             redelivery: RedeliverySettings::default(),

@@ -67,6 +67,10 @@ pub struct QueueSettings {
     pub advertise: bool,
     /// Whether one consumer at a time gets messages, and the others wait.
     pub exclusive: bool,
+    /// The prefetch of OpenWire consumers that keep their client's default of 1000. Not set: 1000.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(range(max = 32_767))]
+    pub default_prefetch: Option<u32>,
     /// How many consumers must be there before any of them gets a message. 0: one.
     #[schemars(range(max = 1_000))]
     pub consumers_before_dispatch: u32,
@@ -133,6 +137,7 @@ impl Default for QueueSettings {
             paused: false,
             advertise: false,
             exclusive: false,
+            default_prefetch: None,
             consumers_before_dispatch: 0,
             delay_before_dispatch: 0,
             max_priority: 9,
@@ -149,6 +154,21 @@ impl Default for QueueSettings {
             forwarding: ForwardingSettings::default(),
             inheritance: None,
         }
+    }
+}
+
+impl QueueSettings {
+    /// The settings that cluster members below level 3 do not know, for a refusal.
+    pub const OF_LEVEL_3: &str = "the settings 'max_bytes', 'block_when_full', 'count_released', 'default_prefetch', 'retry_rejected' and 'discard_non_persistent'";
+
+    /// Whether one of those is used.
+    #[must_use]
+    pub const fn need_level_3(&self) -> bool {
+        self.max_bytes > 0
+            || self.block_when_full
+            || self.count_released
+            || self.default_prefetch.is_some()
+            || self.redelivery.need_level_3()
     }
 }
 

@@ -31,6 +31,14 @@ pub struct RedeliverySettings {
     /// Whether a delivery counts as failed on disk before it is made, until it ends well. Costs a write for each delivery
     /// of a persistent message.
     pub persist_count_before_delivery: bool,
+    /// Whether a rejected message is delivered again. The delays and max_delivery_attempts then apply only to rejections.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    #[schemars(extend("default" = false))]
+    pub retry_rejected: bool,
+    /// Whether non-persistent messages that fail or expire are dropped instead of becoming dead letters.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    #[schemars(extend("default" = false))]
+    pub discard_non_persistent: bool,
 }
 
 impl Default for RedeliverySettings {
@@ -44,6 +52,8 @@ impl Default for RedeliverySettings {
             dead_letter_queue: None,
             dead_letter_per_source: false,
             persist_count_before_delivery: false,
+            retry_rejected: false,
+            discard_non_persistent: false,
         }
     }
 }
@@ -54,6 +64,18 @@ impl RedeliverySettings {
             let advice = "write how often a message is tried, or -1 for no limit";
             Fault::new("max_delivery_attempts", "can't be 0", advice)
         })
+    }
+
+    /// Whether a message that has failed or expired becomes a dead letter.
+    #[must_use]
+    pub const fn keeps_dead(&self, is_persistent: bool) -> bool {
+        is_persistent || !self.discard_non_persistent
+    }
+
+    /// Whether they use a setting that cluster members below level 3 do not know.
+    #[must_use]
+    pub const fn need_level_3(&self) -> bool {
+        self.retry_rejected || self.discard_non_persistent
     }
 
     /// Milliseconds to wait before attempt number `failed + 1`, `failed` being the attempts so far (AK-7). `chance`

@@ -149,6 +149,7 @@ fn settings(text: &mut String) {
     text.push_str(postroad_config::example());
     text.push_str("```\n\nEvery setting has one name: in the file, as a flag (`--max-hops`), and in JSON (`max_hops`).\n");
     text.push_str("[Limits](../limits.md) has the further keys of `[broker]`, and [Rights](../behaviour/rights.md) has `[[user_limits]]`.\n");
+    text.push_str("[Virtual topics](../behaviour/virtual-topics.md) has `[[virtual_topic]]`.\n");
     text.push_str("A `[[template]]` has the settings of a queue.\n");
     text.push_str("A `[[policy]]` gives settings of queues, channels or named objects by name pattern: see [Policies](../tasks/policies.md).\n");
     settings_of::<QueueSettings>("[[queue]]", text);

@@ -73,16 +73,13 @@ fn the_account_says_what_became_of_each_line() {
     std::fs::write(path(&folder, "env"), "host = b7\n").unwrap();
     let import = |more: &[&str]| run(&[&["import", "activemq", &source], more].concat(), &[]);
     let account = text(&import(&["--check", "--properties", &path(&folder, "env")]).stdout);
-    let expected = "line 1: broker '${host}' brokerName=\"${host}\": taken over: [broker] name\n\
-                    line 1: broker '${host}': changed: a queue Consumer.NAME.VirtualTopic.TOPIC that this file does not name needs \
-                    'postroad join create TOPIC QUEUE'\n\
-                    line 1: broker '${host}': changed: unlike in ActiveMQ by default, messages that are not persistent become dead letters too, \
-                    also when they expire; the broker counts failed deliveries, and repeats them at once unless there is a redelivery_delay\n\
+    let expected = "line 1: broker '${host}': taken over: [broker]\n\
+                    line 1: broker '${host}' brokerName=\"${host}\": taken over: [broker] name\n\
                     line 2: sslContext: no counterpart: write what is in its key store into tls/broker.pem and tls/broker.key\n\
-                    1 taken over, 2 changed, 1 no counterpart, 0 not needed\n";
+                    2 taken over, 0 changed, 1 no counterpart, 0 not needed\n";
     assert_eq!(account, expected);
     let json: serde_json::Value = serde_json::from_slice(&import(&["--check", "--json"]).stdout).unwrap();
-    assert_eq!((json[3]["line"].as_u64(), json[3]["fate"].as_str()), (Some(2), Some("missing")));
+    assert_eq!((json[2]["line"].as_u64(), json[2]["fate"].as_str()), (Some(2), Some("missing")));
 
     assert_eq!(import(&["--out", &config]).status.code(), Some(0));
     let again = import(&["--out", &config]);

@@ -39,8 +39,10 @@ pub(super) async fn drain(
         Ok(postroad_adapter_openwire::drained(broker, MAX_BYTES, backlog, &frames)?)
     });
     let (backlog, messages) = converted.await.map_err(|error| ApiError::unavailable(error.to_string()))??;
-    let (Backlog::Queue { name } | Backlog::Subscription { name, .. } | Backlog::Neighbour { name, .. }) =
-        &backlog;
+    let (Backlog::Queue { name }
+    | Backlog::Subscription { name, .. }
+    | Backlog::Neighbour { name, .. }
+    | Backlog::Scheduled { name, .. }) = &backlog;
     let (noted, count) = (Noted(format!("{} for {name}", messages.len())), messages.len());
     app.admin.ask(ask::drain(backlog, messages)).await?;
     Ok((Extension(noted), Json(json!({ "messages": count }))))

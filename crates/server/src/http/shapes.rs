@@ -33,16 +33,24 @@ pub(super) fn store(view: &StoreView) -> Value {
         settings.insert("block_when_full".to_owned(), queue.block_when_full.into());
         settings.insert("count_released".to_owned(), queue.count_released.into());
         settings.entry("trigger").or_insert(Value::Null);
+        settings.extend(switches(&queue.redelivery));
     }
     settings.entry("max_bytes").or_insert_with(|| postroad_model::fields::unit::show_size(0).into());
     members.append(&mut settings);
     Value::Object(members)
 }
 
+/// The redelivery settings that the journal holds only while they are true.
+fn switches(settings: &postroad_model::settings::RedeliverySettings) -> [(String, Value); 2] {
+    [("retry_rejected", settings.retry_rejected), ("discard_non_persistent", settings.discard_non_persistent)]
+        .map(|(name, is_on)| (name.to_owned(), is_on.into()))
+}
+
 /// A named object: `consumers` is a number as on stores, `attached_consumers` says who they are.
 pub(super) fn object(view: &ObjectView) -> Value {
     let mut members = members(view);
     members.extend(show(&view.settings));
+    members.extend(switches(&view.settings.redelivery));
     members.remove("earlier");
     if let Some(Value::String(principal)) =
         members.get_mut("topics").and_then(|topics| topics.get_mut("user"))

@@ -92,6 +92,13 @@ impl Composites {
         self.all.get(&key).map(|composite| (composite.conn, composite.link))
     }
 
+    /// Each queue wildcard, with the connection of its consumer.
+    pub(crate) fn wildcards(&self) -> impl Iterator<Item = (ConnId, &str)> {
+        self.all
+            .values()
+            .flat_map(|it| it.wildcards.iter().map(|(_, watch)| (it.conn, watch.pattern.as_str())))
+    }
+
     fn of_conn(&self, conn: ConnId) -> Vec<ConsumerKey> {
         let lowest = ConsumerKey { index: 0, generation: 0 };
         let from = self.by_conn.range((conn, lowest)..);

@@ -7,11 +7,14 @@ use crate::client::redelivery::Return;
 use crate::client::watch;
 use crate::command::{ConnId, ConsumerKey, ConsumerSource, ConsumerSpec, LinkNo};
 use crate::effect::{DeliverySource, Effect, Resolved, Step};
+use crate::link::routing::wildcards;
 use crate::scheduler::Task;
 use crate::store::temporary::Maker;
+use crate::topic::virtual_topic;
 use postroad_engine_api::Watch;
 use postroad_model::address::{Address, Kind};
-use postroad_model::dialect::{DEAD_LETTERS, Source};
+use postroad_model::dialect::{self, DEAD_LETTERS, Source};
+use postroad_model::name::queue_pattern_matches;
 use postroad_model::refusal::{Code, Refusal};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -30,8 +33,18 @@ pub(crate) fn open(broker: &mut Broker, conn: ConnId, link: LinkNo, spec: &Consu
     });
     match opened {
         Ok(consumer) => {
-            let resolved =
-                Resolved { address: String::new(), is_queue: true, is_temporary: false, max_message_size: 0 };
+            let state = &broker.storage.state;
+            let stores = broker.clients.composites.all.get(&consumer).into_iter().flat_map(|it| &it.stores);
+            let of_queues =
+                stores.filter_map(|store| state.store(*store)?.queue()?.settings.default_prefetch);
+            let default_prefetch = of_queues.min().or(state.settings.defaults.queue.default_prefetch);
+            let resolved = Resolved {
+                address: String::new(),
+                is_queue: true,
+                is_temporary: false,
+                max_message_size: 0,
+                default_prefetch,
+            };
             let work = &mut broker.storage.work;
             work.emit(work.latest_step(), Effect::ConsumerOpened { conn, link, consumer, resolved });
         }
@@ -56,6 +69,19 @@ fn check(broker: &Broker, conn: ConnId, spec: &ConsumerSpec, sources: &[Source])
     if existing + wildcards > MAX_WILDCARDS {
         let text = format!("a connection has {MAX_WILDCARDS} queue wildcards at most: close some consumers");
         return Err(Refusal::new(Code::LimitReached, "source", text));
+    }
+    let lacks_rule = |source: &&Source| {
+        let name = &source.address.name;
+        source.is_queue_pattern
+            && dialect::virtual_topic(name).is_some_and(dialect::is_pattern)
+            && broker.storage.state.settings.has_virtual_topics
+            && virtual_topic::rules(&broker.storage.state).is_empty()
+    };
+    if let Some(source) = sources.iter().find(lacks_rule) {
+        let name = &source.address.name;
+        let text =
+            format!("'{name}' can't have wildcards: name the queues, or configure a [[virtual_topic]]");
+        return Err(Refusal::new(Code::NotSupported, name, text));
     }
     // A wildcard may match no queue yet, and then no part checks these.
     let selector = crate::client::consume::parse_selector(spec.selector.as_deref())?;
@@ -94,6 +120,9 @@ fn insert(
     broker.clients.composites.all.insert(key, composite);
     broker.clients.composites.by_conn.insert((conn, key));
     broker.storage.state.changed_names.get_or_insert_default();
+    if sources.iter().any(|source| source.is_queue_pattern) {
+        wildcards::note_consumers(&mut broker.storage);
+    }
     key
 }
 
@@ -101,6 +130,14 @@ fn insert(
 fn attach_all(broker: &mut Broker, key: ConsumerKey, sources: &[Source]) -> Result<(), Refusal> {
     for (index, source) in sources.iter().enumerate().filter(|(_, source)| !source.is_queue_pattern) {
         attach(broker, key, index, source.clone(), false)?;
+    }
+    for (index, source) in sources.iter().enumerate().filter(|(_, source)| source.is_queue_pattern) {
+        // As in ActiveMQ, a wildcard for virtual topics is a queue of its own, which collects them all (VT-7).
+        let rule = virtual_topic::rule_for(&broker.storage.state, &source.address.name);
+        if let Some((prefix, topics)) = rule.and_then(|(rule, _)| rule.split(&source.address.name)) {
+            let name = dialect::queue_of_prefix(prefix, topics);
+            attach(broker, key, index, Address { name, ..source.address.clone() }.into(), false)?;
+        }
     }
     attach_wildcards(broker, key)
 }
@@ -162,8 +199,15 @@ fn attach(
 fn attach_matched(broker: &mut Broker, key: ConsumerKey, index: usize, queue: &str) -> Result<(), Refusal> {
     let state = &broker.storage.state;
     let composite = broker.clients.composites.all.get(&key).ok_or_else(ended)?;
-    let is_new = state.queues.get(queue).is_some_and(|store| !composite.stores.contains(store));
+    let is_new = state.queues.get(queue).is_none_or(|store| !composite.stores.contains(store));
     if !is_new || queue == state.settings.dead_letter_queue || queue == DEAD_LETTERS {
+        return Ok(());
+    }
+    // The queue of another wildcard for virtual topics has copies of its own.
+    if virtual_topic::rule_for(state, queue)
+        .is_some_and(|(_, topics)| postroad_topics::has_wildcards(&topics))
+        && composite.wildcards.iter().any(|(_, it)| virtual_topic::rule_for(state, &it.pattern).is_some())
+    {
         return Ok(());
     }
     let is_matched =
@@ -208,8 +252,33 @@ pub(crate) fn follow_queues(broker: &mut Broker, queues: &[&Arc<str>]) -> bool {
     broker.clients.composites.all.values().any(|composite| !composite.wildcards.is_empty())
 }
 
+/// Attaches wildcards to the matching queues that other brokers have and this one lacks. That auto-creates them here.
+pub(crate) fn follow_offers(broker: &mut Broker, queues: &[Arc<str>]) {
+    let mut matches = Vec::new();
+    for queue in
+        queues.iter().filter(|queue| broker.storage.state.is_name_free(queue) && !queue.starts_with('$'))
+    {
+        for (&key, composite) in &broker.clients.composites.all {
+            let found = composite.wildcards.iter().find(|(_, it)| queue_pattern_matches(&it.pattern, queue));
+            matches.extend(found.map(|(index, _)| (key, *index, queue)));
+        }
+    }
+    for (key, index, queue) in matches {
+        match attach_matched(broker, key, index, queue) {
+            Ok(()) => turns::advance(broker, key),
+            Err(refusal) => {
+                tracing::warn!(%queue, error = %refusal, "a wildcard consumer can't read a queue of another broker");
+            }
+        }
+        broker.storage.work.end_long_step();
+    }
+}
+
 /// Attaches wildcards to the queues that changed permissions have opened to their users.
 pub(crate) fn follow_permissions(broker: &mut Broker) {
+    if broker.clients.composites.wildcards().next().is_some() {
+        wildcards::note_consumers(&mut broker.storage);
+    }
     for key in broker.clients.composites.all.keys().copied().collect::<Vec<_>>() {
         match attach_wildcards(broker, key) {
             Ok(()) => turns::advance(broker, key),
@@ -275,6 +344,9 @@ fn remove(broker: &mut Broker, key: ConsumerKey, how: impl Fn(bool) -> Return) {
     let Some(composite) = broker.clients.composites.all.remove(&key) else { return };
     broker.clients.composites.by_conn.remove(&(composite.conn, key));
     broker.clients.consumers.release(key);
+    if !composite.wildcards.is_empty() {
+        wildcards::note_consumers(&mut broker.storage);
+    }
     broker.storage.work.end_timer(Task::EndTurn(key));
     composite.credit.set_window(0);
     let has_oldest = composite.unsettled.values().next();

@@ -20,6 +20,7 @@ use postroad_model::definition::Right;
 use postroad_model::id::{BrokerId, EventId, FlowKey, StoreKey};
 use postroad_model::message::Message;
 use postroad_model::refusal::Code;
+use postroad_model::settings::ReplyRouting;
 use postroad_model::transit::{Carried, Destination, Transit};
 use postroad_record::{Extra, Record, StoredEvent};
 use postroad_resolver::{Ask, Intent, Place, resolve};
@@ -297,6 +298,13 @@ impl<'a> Giver<'a> {
             return topic.filter(|topic| topic.owner.is_some()).map(|topic| at_broker(&topic.name, &here()));
         }
         let place = |intent| resolve(state, &Ask::new(&address, intent), &mut ());
+        let is_by_demand = state.settings.reply_routing == ReplyRouting::Demand
+            && !address.name.starts_with('$')
+            && state.queues.get(address.name.as_str()).is_none_or(|key| state.stores[*key].owner.is_none())
+            && !matches!(place(Intent::Put), Ok(Place::Away { .. }));
+        if is_by_demand {
+            return None;
+        }
         let (name, broker) = match place(Intent::Reply) {
             Ok(Place::Away { queue, broker, .. }) => (queue, broker),
             // A message that arrives over a link gets no second name, so an alias is followed now.

@@ -104,6 +104,18 @@ pub(crate) fn make_expiry_queue(storage: &mut Storage, key: StoreKey) {
     }
 }
 
+/// Makes such a queue for messages that this broker makes for others.
+pub(crate) fn make_for_peers(storage: &mut Storage, name: &str) -> Result<StoreKey, Refusal> {
+    if !passes_through(&storage.state, name) {
+        return Err(Refusal::new(
+            Code::NameTaken,
+            name,
+            format!("'{name}' is the name of something else here"),
+        ));
+    }
+    make(storage, name, settings_for(&storage.state, &QueueTraits::default()))
+}
+
 /// Makes such a queue. It goes when nothing uses it any more.
 fn make(storage: &mut Storage, name: &str, settings: QueueSettings) -> Result<StoreKey, Refusal> {
     match topics_of_queue(name) {

@@ -7,13 +7,13 @@ use crate::link::flow::sender;
 use crate::link::owner::agree;
 use crate::link::routing::detour::Detours;
 use crate::link::routing::replay::Resting;
-use crate::link::routing::{advertised, gossip, idle, plan, stays};
+use crate::link::routing::{advertised, gossip, idle, plan, stays, wildcards};
 use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
 use crate::store::stores::Peek;
-use crate::topic::network;
+use crate::topic::{network, virtual_topic};
 use postroad_model::definition::topics_of_queue;
 use postroad_model::id::{BrokerId, FlowKey, StoreKey};
 use postroad_network::{Key, Value, Wanted};
@@ -177,6 +177,9 @@ fn wanted(broker: &Broker, key: StoreKey) -> Option<Wanted> {
 pub(super) fn follow_demand(here: &mut Broker, is_tick: bool) -> bool {
     let Some(network) = here.storage.state.links.network.as_mut() else { return false };
     let (changed, topology) = (network.changed(), network.topology());
+    for key in changed.iter().filter(|key| matches!(key, Key::Queue(_) | Key::VirtualQueue(_))) {
+        virtual_topic::review::note_name(&mut here.storage, key.name());
+    }
     let links = &mut here.storage.state.links;
     for key in &changed {
         match key {
@@ -188,6 +191,7 @@ pub(super) fn follow_demand(here: &mut Broker, is_tick: bool) -> bool {
             Key::Owner(queue) => links.agreements.mark_due(Arc::clone(queue)),
             Key::Subscription(id) => here.storage.state.topics.network.learn(id),
             Key::Session(client) => here.storage.state.sessions.claims.learn(client),
+            Key::VirtualQueue(_) | Key::QueuePattern(_) | Key::Offered(_) => {}
             Key::Link(_) | Key::Host(_) | Key::Retains | Key::TemporaryQueue(_) | Key::TemporaryTopic(_) => {}
         }
     }
@@ -196,6 +200,7 @@ pub(super) fn follow_demand(here: &mut Broker, is_tick: bool) -> bool {
         links.demand.plan_all();
         agree::review_all_soon(&mut here.storage.state);
         network::follow::review_all_soon(&mut here.storage.state);
+        virtual_topic::review::note_all(&mut here.storage);
     }
     if has_moved {
         here.storage.state.links.interest.look_at_all();
@@ -205,6 +210,7 @@ pub(super) fn follow_demand(here: &mut Broker, is_tick: bool) -> bool {
         Detours::new(here).plan();
         Detours::new(here).plan_joins();
     }
+    wildcards::follow(here, &changed, has_moved);
     advertised::follow(&mut here.storage.state, (has_moved, is_tick), &changed);
     for _ in 0..PLANNED_AT_ONCE {
         let links = &mut here.storage.state.links;
@@ -258,7 +264,11 @@ pub(super) fn tidy_routes(broker: &mut Broker) {
     let made = std::mem::take(&mut broker.storage.state.links.demand.in_transit);
     for (key, since) in made {
         match broker.storage.state.store(key).filter(|store| store.made_by == MadeBy::Transit) {
-            Some(store) if !unused(store) || broker.storage.state.prepared.sends_to(store) => {
+            Some(store)
+                if !unused(store)
+                    || broker.storage.state.prepared.sends_to(store)
+                    || virtual_topic::subscription_of(&broker.storage.state, &store.name).is_some() =>
+            {
                 broker.storage.state.links.demand.note_in_transit(key, now);
             }
             Some(store) if now.saturating_sub(since) >= UNUSED_MS => {
@@ -274,6 +284,7 @@ pub(super) fn tidy_routes(broker: &mut Broker) {
 /// Consumers of a queue came or went, or it may be advertised now or no more.
 pub(crate) fn note_demand(storage: &mut Storage, queue: StoreKey) {
     network::note_queue(storage, queue);
+    virtual_topic::review::note_store(storage, queue);
     let demand = &mut storage.state.links.demand;
     if demand.is_told && demand.changed.insert(queue) {
         storage.work.schedule(Task::Talk);

@@ -79,6 +79,7 @@ pub(crate) fn talk(engine: &mut Engine) -> bool {
             network.tick(now);
         }
         demand::tidy_routes(&mut engine.broker);
+        crate::topic::virtual_topic::review::tick(&mut engine.broker.storage.state);
         idle::tell_idle(&mut engine.broker);
         roster::turn_flows(engine.storage());
         Detours::new(&mut engine.broker).plan();

@@ -14,3 +14,4 @@ pub(crate) mod replay;
 pub(crate) mod stays;
 pub(crate) mod stranded;
 pub(crate) mod switches;
+pub(crate) mod wildcards;

@@ -97,6 +97,27 @@ pub(crate) fn plan_routes(broker: &mut Broker, key: StoreKey) {
     broker.storage.work.schedule(Task::Dispatch(key));
 }
 
+/// Whether the messages of `queue` can reach another broker that has the entry `entry`, and that `counts` accepts.
+pub(crate) fn reaches_any(
+    state: &mut State,
+    entry: &Key,
+    queue: &Key,
+    counts: impl Fn(BrokerId) -> bool,
+) -> bool {
+    let holders = state.links.network.iter().flat_map(|network| network.wanting(entry));
+    let holders: Vec<BrokerId> = holders.map(|it| it.broker).filter(|broker| counts(*broker)).collect();
+    if holders.is_empty() {
+        return false;
+    }
+    let (mut exits, subject) = (state.links.exits(), Subject::Queue(queue.name().to_string()));
+    exits.retain(|exit| state.may_get(&state.links.table[&exit.link], &subject));
+    state.links.network.as_mut().is_some_and(|network| {
+        exits
+            .iter()
+            .any(|exit| holders.iter().any(|to| network.way(&exit.name, *to, &[], Some(queue)).is_ok()))
+    })
+}
+
 /// Links have changed: queues may always cross some of them, whether or not somebody consumes there.
 pub(super) fn plan_static(broker: &mut Broker) {
     if !broker.storage.state.links.table.values().any(|link| !link.settings.r#static.is_empty()) {

@@ -9,7 +9,7 @@ use crate::store::Store;
 use crate::store::dead_letter::has_expired_before;
 use crate::topic::kept::kept_queue;
 use crate::topic::settings::before_wildcards;
-use crate::topic::{kept, network, settings};
+use crate::topic::{kept, network, settings, virtual_topic};
 use postroad_model::address::{Address, Kind};
 use postroad_model::definition::{Definition, Noun, SubscriptionSettings, topics_of_queue};
 use postroad_model::id::StoreKey;
@@ -56,26 +56,22 @@ fn copy_name(join: &JoinSettings) -> String {
 
 /// A join was made, altered or deleted: other brokers are told which copies its queue gets.
 pub(crate) fn note_copies(storage: &mut Storage, join: &JoinSettings) {
-    if storage.work.replaying || storage.state.links.table.is_empty() {
-        return;
-    }
-    let queue = storage
-        .state
-        .find_destination(join)
-        .filter(|key| demand::is_public_queue(&storage.state.stores[*key]));
-    if let Some(queue) = queue {
-        demand::note_demand(storage, queue);
+    if !storage.work.replaying {
+        note_source(storage, storage.state.find_destination(join));
     }
 }
 
 /// The same for a subscription that fills the queue at this address.
 pub(crate) fn note_filled(storage: &mut Storage, to: &str) {
-    if storage.work.replaying || storage.state.links.table.is_empty() {
-        return;
+    if !storage.work.replaying {
+        note_source(storage, queue_at(&storage.state, to));
     }
-    if let Some(queue) =
-        queue_at(&storage.state, to).filter(|key| demand::is_public_queue(&storage.state.stores[*key]))
-    {
+}
+
+fn note_source(storage: &mut Storage, queue: Option<StoreKey>) {
+    let queue = queue.filter(|key| demand::is_public_queue(&storage.state.stores[*key]));
+    virtual_topic::review::note_source(storage, queue);
+    if let Some(queue) = queue.filter(|_| !storage.state.links.table.is_empty()) {
         demand::note_demand(storage, queue);
     }
 }
@@ -92,7 +88,7 @@ pub(super) fn copies_into(state: &State, queue: StoreKey) -> Vec<Arc<str>> {
 }
 
 /// The queue here that an address means.
-fn queue_at(state: &State, address: &str) -> Option<StoreKey> {
+pub(crate) fn queue_at(state: &State, address: &str) -> Option<StoreKey> {
     let address = Address::parse(address, Some(Kind::Queue)).ok()?;
     let Ok(Place::Queue(name)) = resolve(state, &Ask::new(&address, Intent::Put), &mut ()) else {
         return None;

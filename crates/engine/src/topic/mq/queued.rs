@@ -366,6 +366,7 @@ fn registered(
     let name = format!("{QUEUED}{to}/{correlation_id}/{filter}");
     let is_local = options.local;
     let settings = TopicReader {
+        virtual_role: None,
         filter,
         to,
         form,

@@ -88,7 +88,7 @@ fn is_outsider(state: &State, broker: BrokerId, id: &str) -> bool {
 fn filling_name(state: &State, object: &Object) -> Option<String> {
     let topics = object.settings.topics.as_ref().filter(|_| object.owner == Owner::Native)?;
     // Queued programs have their subscriptions at one broker.
-    let is_plain = !topics.is_local && topics.until == 0 && topics.correlation_id.is_empty();
+    let is_plain = topics.asks_peers() && topics.until == 0 && topics.correlation_id.is_empty();
     let (filter, selector) = (state.topics.abroad.outward(&topics.filter), &object.settings.selector);
     let name = || format!("{}\n{filter}\n{}", topics.to, selector.as_deref().unwrap_or_default().trim());
     (is_plain && !topics.to.is_empty()).then(name)

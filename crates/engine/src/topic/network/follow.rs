@@ -196,7 +196,7 @@ fn is_beyond_doubt(state: &mut State, id: &Arc<str>, is_so: bool) -> bool {
 }
 
 /// Whether every broker that is remembered and not retired has said all that it has to say.
-fn are_all_there(state: &mut State) -> bool {
+pub(crate) fn are_all_there(state: &mut State) -> bool {
     let (own, links) = (BrokerId(state.broker_id), &mut state.links);
     let mut others = links.rosters.all.iter().filter(|(id, roster)| **id != own && !roster.is_retired());
     others.all(|(&id, _)| links.network.as_mut().is_some_and(|it| it.is_joined(id) && it.is_complete(id)))

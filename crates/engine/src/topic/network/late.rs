@@ -108,6 +108,6 @@ fn is_lost(state: &State, topic: &str) -> bool {
     let mut objects = readers.iter().filter_map(|key| state.objects.get(&state.readers[*key].who.object()?));
     let channel = state.channels.get(topic).map(|key| &state.stores[*key]);
     !objects.any(|it| {
-        it.settings.persistent && it.settings.topics.as_ref().is_some_and(|topics| !topics.is_local)
+        it.settings.persistent && it.settings.topics.as_ref().is_some_and(|topics| topics.asks_peers())
     }) && channel.is_none_or(|it| it.made_by == MadeBy::FirstUse && it.expect_channel().readers.objects == 0)
 }

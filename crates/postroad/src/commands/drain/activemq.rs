@@ -11,7 +11,7 @@ use postroad_openwire::{
 use std::collections::{BTreeSet, VecDeque};
 use std::io::{ErrorKind, Read, Write};
 use std::net::TcpStream;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 /// How long the old broker may take for an answer, or for a message that it is known to have.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -19,10 +19,12 @@ const PATIENCE: Duration = Duration::from_secs(60);
 const SILENCE: Duration = Duration::from_millis(20);
 /// Messages in one batch, and the bytes after which it ends.
 const BATCH: (usize, usize) = (500, 4 << 20);
+/// How far the old broker's clock may be ahead without effect. Beyond that, the newest messages need a further round.
+const CLOCK_SKEW: Duration = Duration::from_secs(2);
 /// Bytes of a frame.
 const MAX_FRAME: usize = 1 << 30;
 /// The number of the consumer of a connection. Browsers have higher ones.
-const TAKER: i64 = 1;
+pub(super) const TAKER: i64 = 1;
 
 /// The address of the old broker, and the login there.
 pub(super) struct Old {
@@ -69,27 +71,22 @@ impl Old {
             },
             _ => None,
         };
-        // A consumer with wildcards leaves a queue of that name.
-        let queues = line
-            .dispatched
-            .iter()
-            .filter_map(queue)
-            .filter(|name| !name.split('.').any(|level| matches!(level, "*" | ">")));
+        let queues = line.dispatched.iter().filter_map(queue);
         Ok((queues.collect(), subscriptions.into_iter().filter(|info| info.subscription.is_some()).collect()))
     }
 }
 
 /// A connection to the old broker.
-struct Line {
+pub(super) struct Line {
     socket: TcpStream,
     input: BytesMut,
-    id: String,
+    pub(super) id: String,
     last_command: i32,
     /// The things that have come and are not used yet.
     is_greeted: bool,
     answered: i32,
     subscriptions: Option<Vec<ConsumerInfo>>,
-    dispatched: VecDeque<MessageDispatch>,
+    pub(super) dispatched: VecDeque<MessageDispatch>,
     /// The number of the latest browser, and whether it has found a message.
     browser: i64,
     browsed: Option<bool>,
@@ -101,7 +98,7 @@ fn lost(error: impl std::fmt::Display) -> Failure {
 }
 
 impl Line {
-    fn open(old: &Old, connector: Option<BrokerInfo>, client_id: Option<String>) -> Outcome<Self> {
+    pub(super) fn open(old: &Old, connector: Option<BrokerInfo>, client_id: Option<String>) -> Outcome<Self> {
         let socket = TcpStream::connect((old.endpoint.host.as_str(), old.endpoint.port)).map_err(lost)?;
         socket.set_nodelay(true).and_then(|()| socket.set_write_timeout(Some(PATIENCE))).map_err(lost)?;
         let id = format!("ID:drain-{}", uuid::Uuid::new_v4().simple());
@@ -148,19 +145,19 @@ impl Line {
         ConsumerId { connection: Some(self.id.clone()), session: 1, value }
     }
 
-    fn consume(&mut self, number: i64, info: ConsumerInfo) -> Outcome {
+    pub(super) fn consume(&mut self, number: i64, info: ConsumerInfo) -> Outcome {
         let consumer = Some(self.consumer(number));
         self.ask(|head| ConsumerInfo { head, consumer, ..info }.into())
     }
 
-    fn send(&mut self, all: impl IntoIterator<Item = Structure>) -> Outcome {
+    pub(super) fn send(&mut self, all: impl IntoIterator<Item = Structure>) -> Outcome {
         let mut frames = Frames::default();
         all.into_iter().for_each(|frame| _ = frames.push(&frame));
         frames.take().try_for_each(|chunk| self.socket.write_all(&chunk)).map_err(lost)
     }
 
     /// Sends a command, and waits until it is carried out.
-    fn ask(&mut self, command: impl FnOnce(Head) -> Structure) -> Outcome {
+    pub(super) fn ask(&mut self, command: impl FnOnce(Head) -> Structure) -> Outcome {
         self.last_command += 1;
         self.send([command(Head { id: self.last_command, response_required: true })])?;
         self.wait_for(|line| (line.answered == line.last_command).then_some(()))
@@ -175,7 +172,7 @@ impl Line {
         Ok(self.dispatched.len() > before)
     }
 
-    fn wait_for<T>(&mut self, mut found: impl FnMut(&mut Self) -> Option<T>) -> Outcome<T> {
+    pub(super) fn wait_for<T>(&mut self, mut found: impl FnMut(&mut Self) -> Option<T>) -> Outcome<T> {
         loop {
             if let Some(found) = found(self) {
                 return Ok(found);
@@ -239,6 +236,23 @@ pub(super) struct Source {
     queue: Option<Destination>,
     /// The acknowledgements for the latest batch.
     owed: Vec<MessageAck>,
+    opened: SystemTime,
+    /// It has taken a message that arrived after it was opened. Such messages may never end.
+    has_caught_up: bool,
+}
+
+/// The acknowledgement of one message.
+pub(super) fn ack_of(dispatch: &MessageDispatch) -> Option<MessageAck> {
+    let Some(Structure::Message(_, message)) = &dispatch.message else { return None };
+    Some(MessageAck {
+        destination: dispatch.destination.clone(),
+        consumer: dispatch.consumer.clone(),
+        kind: MessageAck::INDIVIDUAL,
+        first: message.id.clone(),
+        last: message.id.clone(),
+        count: 1,
+        ..MessageAck::default()
+    })
 }
 
 impl Source {
@@ -261,28 +275,22 @@ impl Source {
                 ..ConsumerInfo::default()
             },
         )?;
-        Ok(Self { line, queue, owed: Vec::new() })
+        Ok(Self { line, queue, owed: Vec::new(), opened: SystemTime::now(), has_caught_up: false })
     }
 
-    /// The frames of the next messages, and their number. `None` if the backlog is empty.
+    /// The frames of the next messages, and their number. `None` if the backlog is empty, or has only new messages left.
     pub(super) fn take(&mut self) -> Outcome<Option<(Vec<u8>, u64)>> {
+        if self.has_caught_up {
+            return Ok(None);
+        }
         let (mut frames, mut bytes, began) = (Frames::default(), 0, Instant::now());
         while self.owed.len() < BATCH.0 && bytes < BATCH.1 {
-            if let Some(MessageDispatch { consumer, destination, message, .. }) =
-                self.line.dispatched.pop_front()
-            {
-                let Some(frame @ Structure::Message(_, message)) = &message else { continue };
+            if let Some(dispatch) = self.line.dispatched.pop_front() {
+                let Some(frame @ Structure::Message(_, message)) = &dispatch.message else { continue };
                 bytes += frames.push(frame);
-                let id = message.id.clone();
-                self.owed.push(MessageAck {
-                    destination,
-                    consumer,
-                    kind: MessageAck::INDIVIDUAL,
-                    first: id.clone(),
-                    last: id,
-                    count: 1,
-                    ..MessageAck::default()
-                });
+                let arrived = Duration::from_millis(message.broker_in_time.try_into().unwrap_or(0));
+                self.has_caught_up |= UNIX_EPOCH + arrived > self.opened + CLOCK_SKEW;
+                self.owed.extend(ack_of(&dispatch));
             } else if !self.line.read(SILENCE)? {
                 if !self.owed.is_empty() {
                     break;

@@ -3,6 +3,7 @@
 //! A message is acknowledged at the old broker when the new one has it on disk. The new one knows a message that comes again.
 
 mod activemq;
+mod schedule;
 
 use super::api::{Api, ApiArgs, Path};
 use super::failure::{Failure, Outcome};
@@ -12,13 +13,18 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use clap::{Args, Subcommand};
 use postroad_api::Backlog;
+use postroad_model::dialect::is_pattern;
 use postroad_openwire::{ConsumerInfo, Destination};
+use schedule::Scheduler;
 use serde_json::{Map, json};
+use std::collections::BTreeMap;
 
 /// The prefix of the durable subscriptions that ActiveMQ makes for its neighbours.
 const FOR_NEIGHBOUR: &str = "NC-DS_";
 /// ActiveMQ's dead-letter queue. Expired messages of other backlogs may still arrive there, so it moves last.
 const DEAD_LETTERS: &str = "ActiveMQ.DLQ";
+/// The number of rounds after which the command gives up, if each of them finds new messages.
+const ROUNDS: usize = 5;
 
 /// Move the messages and durable subscriptions of an old broker into this one
 #[derive(Debug, Args)]
@@ -32,10 +38,10 @@ pub(crate) struct DrainCommand {
 
 #[derive(Debug, Subcommand)]
 enum Make {
-    /// Empty the queues and durable subscriptions of ActiveMQ Classic
+    /// Empty the queues, durable subscriptions and scheduler of ActiveMQ Classic
     ///
     /// No program and no other broker may be connected to the old broker. Start the new one with 'serve --isolated'. The command
-    /// can be killed and run again: each message arrives once, in its order. Scheduled messages and prepared transactions stay.
+    /// can be killed and run again: each message arrives once, in its order. Prepared transactions stay.
     Activemq {
         /// The old broker: tcp://HOST:PORT
         #[arg(value_name = "URL")]
@@ -64,27 +70,83 @@ impl DrainCommand {
         )?;
         let api = api.connect()?;
         api.get(&Path::of("status"))?;
-        let (mut report, mut is_first) = (Vec::new(), true);
+        let backlogs = backlogs_of(&old, &queue, &neighbour, true)?;
+        // A job may be due at once, and must find its subscriptions and the queues of its virtual topic.
+        // A backlog that is refused now is refused again in the first round, which reports it.
+        backlogs.iter().for_each(|(backlog, _)| drop(store(&api, backlog, &[])));
+        let (mut report, unlisted) = match Scheduler::open(&old) {
+            Ok(scheduler) => (move_jobs(&api, scheduler)?, None),
+            Err(failure) => (Vec::new(), Some(failure.what().to_owned())),
+        };
+        report.iter().filter(|_| !api.json).try_for_each(|moved| print::line(&moved.to_string()))?;
+        let mut backlogs = Some(backlogs);
         // Only a round that finds nothing shows that nothing is left.
-        loop {
+        for round in 1..=ROUNDS {
             let before = report.len();
-            for (backlog, info) in backlogs_of(&old, &queue, &neighbour, is_first)? {
-                let moved = move_one(&api, &old, backlog, info);
-                if is_first || moved.count > 0 || moved.error.is_some() {
-                    if !api.json {
-                        print::line(&moved.to_string())?;
-                    }
-                    report.push(moved);
-                }
-            }
-            is_first = false;
-            if report[before..].iter().all(|moved| moved.count == 0)
-                || report.iter().any(|moved| moved.error.is_some())
-            {
-                return conclude(&api, &report);
+            let backlogs =
+                backlogs.take().map_or_else(|| backlogs_of(&old, &queue, &neighbour, false), Ok)?;
+            move_round(&api, &old, backlogs, round, &mut report)?;
+            let found = &report[before..];
+            if found.iter().all(|moved| moved.count == 0) || found.iter().any(|moved| moved.error.is_some()) {
+                break;
             }
         }
+        conclude(&api, &report, unlisted.as_deref())
     }
+}
+
+fn move_round(
+    api: &Api,
+    old: &Old,
+    backlogs: Vec<(Backlog, ConsumerInfo)>,
+    round: usize,
+    report: &mut Vec<Moved>,
+) -> Outcome {
+    for (backlog, info) in backlogs {
+        // A consumer with wildcards leaves a queue of that name. Reading it also takes what is left in the queues that match.
+        if matches!(&backlog, Backlog::Queue { name } if is_pattern(name))
+            && (report.iter().any(|moved| moved.error.is_some())
+                || store(api, &backlog, &[]).is_err_and(|failure| failure.code() == "NOT_SUPPORTED"))
+        {
+            continue;
+        }
+        let mut moved = move_one(api, old, backlog, info);
+        if round == ROUNDS && moved.count > 0 {
+            moved
+                .error
+                .get_or_insert_with(|| "new messages keep arriving: stop their producer or job".to_owned());
+        }
+        if round == 1 || moved.count > 0 || moved.error.is_some() {
+            if !api.json {
+                print::line(&moved.to_string())?;
+            }
+            report.push(moved);
+        }
+    }
+    Ok(())
+}
+
+/// Moves the scheduled messages. A job is removed when all its destinations have it.
+fn move_jobs(api: &Api, mut scheduler: Scheduler) -> Outcome<Vec<Moved>> {
+    let mut report = BTreeMap::new();
+    while let Some(job) = scheduler.next_job()? {
+        let mut is_stored = true;
+        // A temporary destination has ended with its connection.
+        for Destination { name, is_topic, .. } in
+            job.destinations.iter().filter(|it| !it.is_temporary).cloned()
+        {
+            let backlog = Backlog::Scheduled { name: name.clone(), is_topic };
+            let moved = report.entry((is_topic, name)).or_insert(Moved { backlog, count: 0, error: None });
+            match store(api, &moved.backlog, &job.frame) {
+                Ok(()) => moved.count += 1,
+                Err(failure) => (is_stored, moved.error) = (false, Some(failure.what().to_owned())),
+            }
+        }
+        if is_stored {
+            scheduler.remove(&job)?;
+        }
+    }
+    Ok(report.into_values().collect())
 }
 
 /// The result for one backlog.
@@ -118,7 +180,7 @@ fn backlogs_of(
         .map(|info| Ok((backlog_of(&info, neighbours)?, info)))
         .collect::<Outcome<Vec<_>>>()?;
     let mut queues = Vec::from_iter(queues);
-    queues.sort_by_key(|name| name == DEAD_LETTERS);
+    queues.sort_by_key(|name| (name == DEAD_LETTERS, is_pattern(name)));
     backlogs.extend(queues.into_iter().map(|name| {
         let destination = Some(Destination { name: name.clone(), ..Destination::default() });
         (Backlog::Queue { name }, ConsumerInfo { destination, ..ConsumerInfo::default() })
@@ -144,13 +206,20 @@ fn move_one(api: &Api, old: &Old, backlog: Backlog, info: ConsumerInfo) -> Moved
     Moved { backlog, count, error: outcome.err().map(|failure| failure.what().to_owned()) }
 }
 
-fn conclude(api: &Api, report: &[Moved]) -> Outcome {
+/// `unlisted`: why the old broker did not list its scheduled messages.
+fn conclude(api: &Api, report: &[Moved], unlisted: Option<&str>) -> Outcome {
+    if let Some(reason) = unlisted {
+        print::note(&format!(
+            "scheduled messages stay at the old broker: {}. The user needs 'write' on the topic ActiveMQ.Scheduler.Management, and a temporary queue",
+            print::harmless(reason)
+        ));
+    }
     if api.json {
         print::json_items(report.iter().map(|moved| json!(moved)).collect())?;
     } else {
         let all: u64 = report.iter().map(|moved| moved.count).sum();
         print::line(&format!(
-            "{all} messages moved. Scheduled messages and prepared transactions do not move."
+            "{all} messages moved. Scheduled messages that are older than their time to live, and prepared transactions, do not move."
         ))?;
     }
     match report.iter().filter(|moved| moved.error.is_some()).count() {
@@ -206,6 +275,9 @@ fn title_of(backlog: &Backlog) -> String {
         Backlog::Queue { name } => format!("queue {name}"),
         Backlog::Subscription { client, name, topic, .. } => {
             format!("subscription {name} of {client} to {topic}")
+        }
+        Backlog::Scheduled { name, is_topic } => {
+            format!("scheduled messages for {} {name}", if *is_topic { "topic" } else { "queue" })
         }
         Backlog::Neighbour { name, topic } => format!("topic {topic} for broker {name}"),
     }

@@ -1,0 +1,57 @@
+//! Messages that expire while a subscription or named object owes them. They go to its `expiry_queue`, if it has one (POL-12).
+
+use crate::broker::Broker;
+use crate::channel::named_object::Object;
+use crate::channel::reader::Pending;
+use crate::state::State;
+use crate::store::dead_letter::Cause;
+use postroad_model::id::StoreKey;
+use postroad_record::StoredEvent;
+use std::collections::BTreeMap;
+
+impl Broker {
+    /// Stores one copy of an expired event in each expiry queue of the subscriptions that owe it. False if one has no room.
+    pub(super) fn expire_for_subscriptions(
+        &mut self,
+        key: StoreKey,
+        event: &StoredEvent,
+        cause: &Cause,
+    ) -> bool {
+        let state = &self.storage.state;
+        let owing = state.owing(key, event).into_iter();
+        let keeping = owing.filter(|object| {
+            object.settings.persistent && object.settings.redelivery.keeps_dead(event.durable)
+        });
+        let targets: BTreeMap<String, String> = keeping
+            .filter_map(|object| Some((object.settings.expiry_queue.clone()?, object.name.clone())))
+            .collect();
+        if targets.is_empty() {
+            return true;
+        }
+        let topic = state.known_as(&state.stores[key], event);
+        targets.into_iter().all(|(queue, subscription)| {
+            let cause = Cause { named_object: Some(subscription), ..cause.clone() };
+            let queue = self.storage.dead_letter_queue_named(&queue);
+            self.store_dead_letter(queue, key, event, &topic, &cause)
+        })
+    }
+}
+
+impl State {
+    /// The objects with an expiry queue for which an event of this store waits. One whose consumer has it is not among them.
+    fn owing(&self, key: StoreKey, event: &StoredEvent) -> Vec<&Object> {
+        let store = &self.stores[key];
+        let Some(channel) = store.channel().filter(|it| it.readers.objects > 0 && !store.is_hidden) else {
+            return self.object_behind(store).map(|(object, _)| object).into_iter().collect();
+        };
+        let owes = |key| {
+            let reader = &self.readers[key];
+            let object =
+                self.objects.get(&reader.who.object()?).filter(|it| it.settings.expiry_queue.is_some())?;
+            let is_held =
+                matches!(reader.pending().get(&event.id), Some(Pending::Delivered(_) | Pending::Enlisted));
+            (!is_held && self.is_pending_for(key, event.id)).then_some(&**object)
+        };
+        channel.readers.all.iter().copied().filter_map(owes).collect()
+    }
+}

@@ -1,0 +1,103 @@
+//! Settings that give queues and subscriptions the effects of ActiveMQ's policies.
+
+use super::meaning::{linked, play};
+use super::script::{check, check_with};
+use postroad_model::settings::BrokerSettings;
+use postroad_testkit::proves;
+
+#[test]
+fn a_rejected_message_returns_after_its_delay_until_its_attempts_are_used() {
+    let settings = "retry_rejected=true max_delivery_attempts=3 redelivery_delay=100";
+    for (define, from) in [("queue q", "q"), ("channel q\nobject q::o", "q::o")] {
+        let broker = &mut check(&format!(
+            "{define} {settings}
+             publish q 1
+             consume A {from}
+             reject A 1
+             restart checkpoint
+             wait 100
+             consume B {from}
+             reject B 1
+             wait 99
+             view DLQ depth=0"
+        ));
+        assert_eq!(broker.consumers["B"].got.len(), 1);
+        super::script::continue_with(broker, "wait 1\nreject B 1\nstored DLQ = 1");
+        assert_eq!(broker.consumers["B"].got.len(), 2);
+    }
+    proves("POL-10");
+}
+
+#[test]
+fn other_failures_have_no_limit_where_rejections_are_retried() {
+    check(
+        "queue q retry_rejected=true max_delivery_attempts=2 redelivery_delay=100
+         publish q 1
+         consume A q
+         fail A 1
+         fail A 1
+         fail A 1
+         got A = 1 1*1 1*2 1*3
+         reject A 1
+         stored DLQ = 1",
+    );
+}
+
+#[test]
+fn rejections_count_at_every_broker() {
+    let mut net = linked(&[(0, 1)]);
+    play(
+        &mut net,
+        "ab: queue q retry_rejected=true max_delivery_attempts=2
+         a: publish q 1; consume A q credit=1; reject A 1; close A
+         b: consume B q
+         pass 5
+         b: reject B 1; stored DLQ = 1",
+    );
+}
+
+#[test]
+fn non_persistent_messages_can_be_dropped_instead_of_becoming_dead_letters() {
+    check(
+        "queue q discard_non_persistent=true expiry_queue=DLQ
+         publish q 1{mem} 2 3{mem,ttl=50} 4{ttl=50}
+         consume A q credit=2
+         reject A 1 2
+         wait 60
+         stored q =
+         stored DLQ = 2 4",
+    );
+    proves("POL-11");
+}
+
+#[test]
+fn what_expires_for_a_subscription_goes_to_its_expiry_queue() {
+    for kind in ["exclusive", "shared"] {
+        check(&format!(
+            "channel c
+             object c::kept type={kind} expiry_queue=late discard_non_persistent=true
+             object c::done type={kind} expiry_queue=DLQ
+             object c::plain type={kind}
+             consume A c::done
+             publish c 1{{ttl=50}} 2{{mem,ttl=50}} 3
+             ack A 1 2 3
+             wait 60
+             restart
+             stored late = 1
+             view DLQ depth=0"
+        ));
+    }
+    proves("POL-12");
+}
+
+#[test]
+fn topics_can_retain_each_publication() {
+    check_with(
+        BrokerSettings { retain_topics: vec!["prices.>".to_owned()], ..BrokerSettings::default() },
+        "publish topic://prices.eu 1 2
+         publish topic://news 3
+         consume A topic://#
+         got A = 2",
+    );
+    proves("POL-14");
+}

@@ -1,0 +1,242 @@
+//! Keeps the queues of virtual topics, their subscriptions and their announcements in line with the rules (VT-1, VT-2, VT-6, VT-8).
+
+use super::{LEVEL, PREFIX, address_of, by_consumer, rule_for, rules, settings_of, subscription_of};
+use crate::broker::Broker;
+use crate::channel::named_object::ObjectName;
+use crate::client::watch;
+use crate::link::flow::transit;
+use crate::link::routing::{demand, plan};
+use crate::scheduler::Task;
+use crate::state::State;
+use crate::storage::Storage;
+use crate::topic::network::follow::are_all_there;
+use crate::topic::{deliver, settings};
+use postroad_model::address::{Address, Kind};
+use postroad_model::definition::{Definition, Noun};
+use postroad_model::dialect::virtual_topic;
+use postroad_model::id::StoreKey;
+use postroad_model::refusal::Refusal;
+use postroad_model::settings::{NamedObjectSettings, TopicReader, VirtualRole};
+use postroad_network::{Key, Value, Wanted};
+use postroad_record::{MadeBy, Owner};
+use postroad_resolver::Intent;
+use std::sync::Arc;
+
+/// A queue, its consumers or its sources have changed, here or at another broker. The review precedes the next command, so that no
+/// publication comes in between.
+pub(crate) fn note_name(storage: &mut Storage, queue: &Arc<str>) {
+    let state = &mut storage.state;
+    if !storage.work.replaying && (virtual_topic(queue).is_some() || rule_for(state, queue).is_some()) {
+        state.topics.virtual_queues.due.insert(Arc::clone(queue));
+        watch::wake(state);
+    }
+}
+
+/// An operator's join or subscription into a queue was made, changed or deleted.
+pub(crate) fn note_source(storage: &mut Storage, queue: Option<StoreKey>) {
+    let Some(name) = queue.map(|key| Arc::clone(&storage.state.stores[key].name)) else { return };
+    if rule_for(&storage.state, &name).is_some() || subscription_of(&storage.state, &name).is_some() {
+        storage.state.topics.virtual_queues.due.insert(name);
+        watch::wake(&mut storage.state);
+    }
+}
+
+/// The same for a store, which may be no queue.
+pub(crate) fn note_store(storage: &mut Storage, key: StoreKey) {
+    if rules(&storage.state).is_empty() {
+        return;
+    }
+    let name = storage.state.store(key).filter(|store| store.is_queue()).map(|it| Arc::clone(&it.name));
+    name.iter().for_each(|name| note_name(storage, name));
+}
+
+/// The broker has started, its level has risen, or brokers have come or gone.
+pub(crate) fn note_all(storage: &mut Storage) {
+    let state = &storage.state;
+    let first = state.fanout.log.map(|log| ObjectName::new(log, &Owner::Native, PREFIX));
+    let objects = first.iter().flat_map(|first| state.object_names.range(first..));
+    let filled = objects.map_while(|(_, key)| state.objects[key].name.strip_prefix(PREFIX));
+    let mut due: Vec<Arc<str>> = filled.map(Arc::from).collect();
+    if !rules(state).is_empty() {
+        due.extend(state.queues.keys().filter(|queue| rule_for(state, queue).is_some()).cloned());
+    }
+    let entries = state.links.network.iter().flat_map(|network| network.all_demand());
+    let wanted = entries.filter(|(key, ..)| matches!(key, Key::Queue(_) | Key::VirtualQueue(_)));
+    let wanted: Vec<Arc<str>> = wanted.map(|(key, ..)| Arc::clone(key.name())).collect();
+    wanted.iter().for_each(|queue| note_name(storage, queue));
+    if !due.is_empty() {
+        storage.state.topics.virtual_queues.due.extend(due);
+        watch::wake(&mut storage.state);
+    }
+}
+
+/// A second has passed.
+pub(crate) fn tick(state: &mut State) {
+    let pending = &mut state.topics.virtual_queues;
+    if !pending.undecided.is_empty() {
+        pending.due.append(&mut pending.undecided);
+        watch::wake(state);
+    }
+}
+
+/// Reviews the queues that are due.
+pub(crate) fn review_due(broker: &mut Broker) {
+    while let Some(queue) = broker.storage.state.topics.virtual_queues.due.pop_first() {
+        if let Err(refusal) = review(broker, &queue) {
+            tracing::warn!(%queue, error = %refusal, "the queue of a virtual topic gets no publications at this broker");
+            let state = &mut broker.storage.state;
+            if state.disk_full {
+                state.topics.virtual_queues.undecided.insert(queue);
+            }
+        }
+        broker.storage.work.end_long_step();
+    }
+}
+
+fn review(broker: &mut Broker, name: &Arc<str>) -> Result<(), Refusal> {
+    let state = &mut broker.storage.state;
+    let Some(filter) = rule_for(state, name).map(|(_, filter)| filter) else {
+        return review_without_rule(broker, name);
+    };
+    let role = role_of(state, name);
+    let value = matches!(role, Some(VirtualRole::Own | VirtualRole::Subscribing))
+        .then(|| Value::Wanted(Wanted::new(1, [])));
+    let key = Key::VirtualQueue(Arc::clone(name));
+    if let Some(network) = state.links.network.as_mut().filter(|it| it.has_own(&key) != value.is_some()) {
+        network.set(key, value, state.now.mono);
+        broker.storage.work.schedule(Task::Talk);
+    }
+    let Some(role) = role else { return Ok(()) };
+    settings::topics_to_subscribe(&broker.storage.state, &filter)?;
+    let queue = provide_queue(&mut broker.storage, name)?;
+    let state = &broker.storage.state;
+    if role == VirtualRole::Dormant
+        && state.stores[queue].taken() == 0
+        && state.stores[queue].producers.is_empty()
+    {
+        broker.delete_store_now(queue);
+    } else if is_filled_by_operator(state, queue, &filter) {
+        subscription_of(state, name).into_iter().for_each(|object| deliver::end_filling(broker, object));
+    } else {
+        let to = address_of(name);
+        subscribe(
+            broker,
+            name,
+            TopicReader { filter, to, virtual_role: Some(role), ..TopicReader::default() },
+        );
+    }
+    Ok(())
+}
+
+/// Ends a subscription whose rule is gone, and serves consumers at ActiveMQ neighbours as release 0.3 does.
+fn review_without_rule(broker: &mut Broker, name: &Arc<str>) -> Result<(), Refusal> {
+    let state = &broker.storage.state;
+    let is_default_name = virtual_topic(name).is_some();
+    let is_allowed = state.settings.has_virtual_topics;
+    let is_by_consumer = is_default_name && is_allowed && rules(state).is_empty();
+    let is_over = settings_of(state, name).is_some_and(|held| match held.virtual_role {
+        Some(VirtualRole::Own) => !is_by_consumer,
+        Some(_) => true,
+        None => is_default_name && !is_allowed,
+    });
+    if let Some(object) = subscription_of(state, name).filter(|_| is_over) {
+        tracing::warn!(queue = %name, "a queue gets no more publications, because no rule for virtual topics covers it");
+        deliver::end_filling(broker, object);
+    } else if let Some(object) =
+        subscription_of(state, name).filter(|_| by_consumer::is_replaced(broker, name))
+    {
+        deliver::end_filling(broker, object);
+    }
+    if is_by_consumer { by_consumer::fill_for_activemq(broker, name) } else { Ok(()) }
+}
+
+/// The role that this broker has for a queue that a rule covers. `None`: it neither has the queue for itself, nor is asked for it.
+fn role_of(state: &mut State, name: &Arc<str>) -> Option<VirtualRole> {
+    let store = state.queues.get(name).map(|key| &state.stores[*key]);
+    if store.is_some_and(|store| !demand::is_public_queue(store) || store.expect_queue().settings.stream) {
+        return None;
+    }
+    let made_by = store.map(|store| store.made_by);
+    let has_consumers = store.is_some_and(|store| !store.expect_queue().rings.is_empty());
+    // Subscriptions of earlier releases have no role, and ask other brokers for the topic.
+    let held = settings_of(state, name).map(|held| held.virtual_role.unwrap_or(VirtualRole::Subscribing));
+    let is_for_peers = matches!(held, Some(VirtualRole::ForPeers | VirtualRole::Dormant));
+    let is_own = match made_by {
+        None => false,
+        Some(MadeBy::Transit) => has_consumers || (held.is_some() && !is_for_peers),
+        Some(MadeBy::FirstUse) => has_consumers || !is_for_peers,
+        Some(_) => true,
+    };
+    let queue = Key::Queue(Arc::clone(name));
+    // ActiveMQ announces no queues, and keeps one that has had demand.
+    if is_own || plan::reaches_any(state, &queue, &queue, |broker| broker.is_foreign()) {
+        let was_subscribing = held == Some(VirtualRole::Subscribing);
+        let subscribes = (has_consumers || was_subscribing) && must_subscribe(state, name, was_subscribing);
+        return Some(if subscribes { VirtualRole::Subscribing } else { VirtualRole::Own });
+    }
+    let announcement = Key::VirtualQueue(Arc::clone(name));
+    if plan::reaches_any(state, &announcement, &queue, |_| true) {
+        return Some(VirtualRole::ForPeers);
+    }
+    let is_announced = state.links.network.as_ref().is_some_and(|it| it.is_wanted(&announcement));
+    if held != Some(VirtualRole::ForPeers) || is_announced {
+        return held;
+    }
+    if are_all_there(state) {
+        return Some(VirtualRole::Dormant);
+    }
+    state.topics.virtual_queues.undecided.insert(Arc::clone(name));
+    held
+}
+
+/// Whether a broker without rules may have publications for a queue. It sends them only to subscribers of the topic (VT-8).
+fn must_subscribe(state: &mut State, name: &Arc<str>, was_subscribing: bool) -> bool {
+    if virtual_topic(name).is_none() {
+        return false;
+    }
+    if state.links.network.as_mut().is_some_and(|network| network.lacks_virtual_topics()) {
+        return true;
+    }
+    let is_undecided = was_subscribing && !state.links.table.is_empty() && !are_all_there(state);
+    if is_undecided {
+        state.topics.virtual_queues.undecided.insert(Arc::clone(name));
+    }
+    is_undecided
+}
+
+/// The queue of this name. It is auto-created if that is allowed, and else made as for messages in transit.
+fn provide_queue(storage: &mut Storage, name: &str) -> Result<StoreKey, Refusal> {
+    if let Some(&queue) = storage.state.queues.get(name) {
+        return Ok(queue);
+    }
+    let address = Address { kind: Some(Kind::Queue), name: name.to_owned(), ..Address::default() };
+    if crate::client::place::check_exists(&storage.state, &address).is_err() {
+        return Ok(storage.place(&address, Intent::Get)?.store);
+    }
+    transit::make_for_peers(storage, name)
+}
+
+/// Whether a join or a defined subscription brings the topic into the queue already (VT-6).
+pub(super) fn is_filled_by_operator(state: &State, queue: StoreKey, topic: &str) -> bool {
+    let joins = state.channels.get(topic).into_iter().flat_map(|channel| &state.stores[*channel].joins_out);
+    let mut joins = joins.filter_map(|join| state.joins.get(join));
+    let defined = state.definitions.range((Noun::Subscription, String::new())..);
+    let mut subscriptions = defined.map_while(|(_, defined)| match &defined.definition {
+        Definition::Subscription(settings) => Some(settings),
+        _ => None,
+    });
+    let is_queue = |to: &str| crate::link::routing::stays::queue_at(state, to) == Some(queue);
+    joins.any(|join| state.find_destination(&join.settings) == Some(queue))
+        || subscriptions
+            .any(|it| (it.topic == topic || postroad_topics::matches(&it.topic, topic)) && is_queue(&it.to))
+}
+
+/// Makes or changes the subscription of a queue. It goes on where the one before stands.
+pub(super) fn subscribe(broker: &mut Broker, queue: &str, mut topics: TopicReader) {
+    topics.virtual_role = topics.virtual_role.filter(|_| broker.storage.state.level >= LEVEL);
+    if settings_of(&broker.storage.state, queue) != Some(&topics) {
+        let settings =
+            NamedObjectSettings { topics: Some(Box::new(topics)), ..NamedObjectSettings::default() };
+        deliver::replace_filling(broker, &format!("{PREFIX}{queue}"), settings, MadeBy::FirstUse);
+    }
+}

@@ -1,0 +1,50 @@
+//! Attributes of a `policyEntry` that limit what consumers and producers may do at once.
+
+use super::Importer;
+use super::connectors::bytes;
+use crate::Fate;
+use crate::xml::{Element, children, tag};
+use postroad_model::settings::QueueSettings;
+
+/// The attributes by which ActiveMQ refuses a send instead of blocking it.
+pub(super) const SEND_FAILS: [&str; 2] = ["sendFailIfNoSpace", "sendFailIfNoSpaceAfterTimeout"];
+
+impl Importer<'_> {
+    pub(super) fn queue_prefetch(&mut self, entry: Element<'_>, settings: &mut QueueSettings) {
+        if let Some(prefetch) = self.reading.number(entry, "queuePrefetch", 0..=32_767_u32) {
+            settings.default_prefetch = Some(prefetch);
+            self.reading.attribute(entry, "queuePrefetch", Fate::Taken, "default_prefetch");
+        }
+    }
+
+    /// `memoryLimit` bounds a queue only if its cursor keeps all messages in memory. Otherwise they go to disk, as they do here.
+    pub(super) fn memory_limit(&mut self, entry: Element<'_>, settings: &mut QueueSettings) {
+        let cursors = children(entry).filter(|child| tag(*child) == "pendingQueuePolicy").flat_map(children);
+        let Some(cursor) = cursors.into_iter().find(|cursor| tag(*cursor) == "vmQueueCursor") else { return };
+        if self.reading.is(entry, "producerFlowControl") == Some(false) {
+            return;
+        }
+        let Some(limit) = self.reading.parsed(entry, "memoryLimit", bytes, "is no size").filter(|it| *it > 0)
+        else {
+            return;
+        };
+        let broker = entry.ancestors().find(|element| tag(*element) == "broker");
+        let usages = broker.iter().flat_map(|it| it.descendants()).filter(|it| tag(*it) == "systemUsage");
+        let fails = usages.chain([entry]).any(|element| {
+            let is_on =
+                |name| self.reading.peek(element, name).is_some_and(|it| !matches!(it.trim(), "false" | "0"));
+            SEND_FAILS.into_iter().any(is_on)
+        });
+        settings.max_bytes = limit;
+        settings.block_when_full = !fails;
+        let note = if fails {
+            "max_bytes: a full queue refuses messages at once"
+        } else {
+            "max_bytes and block_when_full"
+        };
+        self.reading.whole(cursor, Fate::Taken, note);
+        for name in ["memoryLimit", "producerFlowControl"].into_iter().chain(SEND_FAILS) {
+            self.reading.attribute(entry, name, Fate::Taken, note);
+        }
+    }
+}
