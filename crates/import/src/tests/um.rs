@@ -114,7 +114,7 @@ fn jndi_names_become_properties_whatever_they_contain() {
         ("xa", "XAConnectionFactory", "nsp://a:9000"),
         ("a b=c:d\\e&#10;ü", "Queue", "/shop/jobs"),
         ("news", "Topic", "old"),
-        ("news", "Topic", "shop/news"),
+        ("news", "Topic", "shop/büro"),
         ("bad", "Queue", "q&#10;queue.x=y"),
     ];
     let imported = realm(&format!(
@@ -124,7 +124,7 @@ fn jndi_names_become_properties_whatever_they_contain() {
     let expected = [
         r"queue.a\ b\=c\:d\\e\u000a\u00fc = shop/jobs",
         "connectionfactory.jms/cf = failover:(amqp://a:9000,amqps://b:9443)",
-        "topic.news = shop/news",
+        r"topic.news = shop/b\u00fcro",
     ];
     assert_eq!(imported.jndi.as_deref().unwrap().lines().skip(2).collect::<Vec<_>>(), expected);
     assert_eq!(imported.account.of(Fate::Missing).map(|entry| entry.line).collect::<Vec<_>>(), [3, 7]);
@@ -160,4 +160,28 @@ fn repeated_entries_share_a_line_that_names_all_lines() {
         "{:#?}",
         report(3)
     );
+}
+
+/// The tables of a realm with one queue that has these ACL entries.
+fn queue_with_acl(entries: &str) -> String {
+    super::tables(&realm(&format!(
+        "<QueueSet><QueueEntry><ChannelAttributesEntry name='q'/><QueuePermissionSet>{entries}</QueuePermissionSet></QueueEntry></QueueSet>"
+    )))
+}
+
+#[test]
+fn an_entry_for_one_host_withholds_the_permissions_of_groups() {
+    let tables = queue_with_acl(
+        "<QueueGroupACLEntry groupname='staff' push='true' pop='true'/><QueueACLEntry name='bob' host='badhost' pop='true'/>",
+    );
+    let entry = tables.split("\n\n").find(|table| table.contains("user:bob"));
+    assert!(entry.is_some_and(|it| it.contains("deny = [\"send\"]") && !it.contains("allow")), "{tables}");
+}
+
+#[test]
+fn an_entry_for_all_users_of_one_host_withholds_from_every_user() {
+    let tables = queue_with_acl(
+        "<QueueACLEntry name='bob' host='*' push='true' pop='true'/><QueueACLEntry name='*' host='badhost' pop='true'/>",
+    );
+    assert!(tables.contains("allow = [\"receive\"]") && !tables.contains("send"), "{tables}");
 }

@@ -90,13 +90,20 @@ impl Acl {
             acl.allow.entry(grant.who.clone()).or_default().extend(&grant.rights);
         }
         for grant in grants.iter().filter(|grant| grant.is_for_one_host) {
-            if let Some(rights) = acl.allow.get_mut(&grant.who) {
+            // `*@HOST` covers every user and group.
+            for (_, rights) in
+                acl.allow.iter_mut().filter(|(who, _)| grant.who == ANYONE || grant.who == **who)
+            {
                 rights.retain(|right| grant.rights.contains(right));
             }
         }
         let common = acl.allow.get(ANYONE).cloned().unwrap_or_default();
+        // An export does not say who is in a group, so any user may be.
+        let shared = acl.allow.iter().filter(|(who, _)| !who.starts_with("user:"));
+        let shared: Rights = shared.flat_map(|(_, rights)| rights).copied().collect();
         for grant in grants.iter().filter(|grant| grant.who != ANYONE) {
-            acl.deny.entry(grant.who.clone()).or_default().extend(common.difference(&grant.rights));
+            let inherited = if grant.is_for_one_host { &shared } else { &common };
+            acl.deny.entry(grant.who.clone()).or_default().extend(inherited.difference(&grant.rights));
         }
         acl
     }

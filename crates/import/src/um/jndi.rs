@@ -91,17 +91,18 @@ fn url(realm_url: &str) -> Option<String> {
 
 /// The text of the file; `None` without names.
 pub(super) fn properties(bindings: &BTreeMap<String, Binding>) -> Option<String> {
-    let line =
-        |(name, Binding { kind, value }): (&String, &Binding)| format!("{kind}.{} = {value}\n", key(name));
+    let line = |(name, Binding { kind, value }): (&String, &Binding)| {
+        format!("{kind}.{} = {}\n", escape(name, " =:\\"), escape(value, " \\"))
+    };
     (!bindings.is_empty()).then(|| HEADER.to_owned() + &bindings.iter().map(line).collect::<String>())
 }
 
-/// A key as `java.util.Properties` reads it in any encoding. Values are checked names and URLs, which need no escapes.
-fn key(name: &str) -> String {
+/// Text as `java.util.Properties` reads it in any encoding, with a backslash before each character of `special`.
+fn escape(text: &str, special: &str) -> String {
     let escaped = |unit: u16| match u8::try_from(unit).map(char::from) {
-        Ok(sign @ (' ' | '=' | ':' | '\\')) => format!("\\{sign}"),
+        Ok(sign) if special.contains(sign) => format!("\\{sign}"),
         Ok(sign) if sign.is_ascii_graphic() => sign.to_string(),
         _ => format!("\\u{unit:04x}"),
     };
-    name.encode_utf16().map(escaped).collect()
+    text.encode_utf16().map(escaped).collect()
 }

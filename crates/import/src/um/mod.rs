@@ -117,10 +117,10 @@ impl Importer<'_> {
                 "RealmPermissionSet" => self.realm_acl(set),
                 "RealmInterfaces" => self.interfaces(set),
                 _ if children(set).next().is_none() && set.attributes().len() == 0 => {
-                    self.reading.container(set)
+                    self.reading.container(set);
                 }
                 "DataGroupSet" => {
-                    self.reading.whole(set, Fate::Missing, "there are no data groups: use topics")
+                    self.reading.whole(set, Fate::Missing, "there are no data groups: use topics");
                 }
                 "RealmSecurityGroupSet" => {
                     let note = "members are not imported: see 'postroad user create NAME --groups GROUP'";
@@ -291,7 +291,7 @@ impl Importer<'_> {
             }
             "EventsSet" if store == jndi::CONTEXT => self.jndi_names(element),
             "EventsSet" => {
-                reading.whole(element, Fate::Missing, "events are not imported: consume them in the realm")
+                reading.whole(element, Fate::Missing, "events are not imported: consume them in the realm");
             }
             _ => {}
         }
