@@ -9,18 +9,18 @@ import os
 import pytest
 
 from harness import eventually, proves
-from harness.imports import connect, import_into, start_all
-from harness.mqsc_model import DEAD, LOCAL_QUEUES, TOPICS, MqNetwork, Unresolved
+from harness.imports import add_users, connect, import_into, start_all
+from harness.mqsc_model import DEAD, TOPICS, USER, MqNetwork, Unresolved
 
 SEEDS = range(3 * int(os.environ.get("POSTROAD_CASES_FACTOR", "1")))
 
 
 def sends(network, at):
     """Each address that an application at a queue manager can name, with the call of the model for it."""
-    for queue in [*LOCAL_QUEUES, "MISSING", *network.managers[at].names]:
+    for queue in [*network.managers[at].queues, "MISSING", *network.managers[at].names]:
         yield f"queue:///{queue}", network.put, (at, queue)
     for far, manager in network.managers.items():
-        for queue in [*LOCAL_QUEUES, "MISSING", *(name for name in manager.names if name[0] in "AR")]:
+        for queue in [*manager.queues, "MISSING", *(name for name in manager.names if name[0] in "AR")]:
             for written in ["HERE", far] if far == at else [far, f"VIA.{far}"]:
                 yield f"queue://{written}/{queue}", network.put, (at, queue, written)
     yield "queue://GONE/Q1", network.put, (at, "Q1", "GONE")
@@ -71,10 +71,11 @@ def test_every_name_of_an_imported_network_leads_where_it_did(make_broker, seed)
         children = [word for child in network.children(name) for word in ("--child", child)]
         report = import_into(broker, "mqsc", network.script(name, ports), *children)
         assert ": no counterpart" not in report
+        add_users(broker, USER)
     start_all(brokers.values())
     for broker in brokers.values():
         eventually(lambda broker=broker: {link["state"] for link in broker.api.must("GET", "links")["items"]}, {"running"})
-    clients = {name: connect(broker) for name, broker in brokers.items()}
+    clients = {name: connect(broker, USER) for name, broker in brokers.items()}
     await_probes(network, clients)
 
     expected, arrived = collections.Counter(), collections.Counter()
@@ -86,7 +87,8 @@ def test_every_name_of_an_imported_network_leads_where_it_did(make_broker, seed)
             except Unresolved:
                 expected[body, "refused"] += 1
         arrived.update((body, "refused") for body in refused(client, [address for address, *_ in sends(network, at)], at))
-    receivers = {(at, queue): client.receiver(f"queue:///{queue}") for at, client in clients.items() for queue in [*LOCAL_QUEUES, DEAD]}
+    places = [(at, queue) for at, manager in network.managers.items() for queue in [*manager.queues, DEAD]]
+    receivers = {(at, queue): clients[at].receiver(f"queue:///{queue}") for at, queue in places}
 
     def differences():
         for place, receiver in receivers.items():

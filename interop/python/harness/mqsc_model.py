@@ -7,6 +7,8 @@ import dataclasses
 import random
 
 DEAD = "DEAD"
+# The principal of the applications.
+USER = "app"
 LOCAL_QUEUES = ["Q1", "Q2", "app/in"]
 TOPICS = ["news", "news/eu", "news/eu/de", "news/us", "/news", "/news/eu", "news/", "news//eu", "Price List/fruit", "stock", "stock/ibm"]
 FILTERS = ["#", "news/#", "/news/#", "+/eu", "news/+", "#/eu", "+/+/eu", "stock/#", "Price List/+", *TOPICS]
@@ -61,6 +63,12 @@ class Manager:
     xmitqs: dict = dataclasses.field(default_factory=dict)
     names: dict = dataclasses.field(default_factory=dict)
     subscriptions: list = dataclasses.field(default_factory=list)
+    # Local queues with PUT(DISABLED). The import also closes a queue of the same name further on, so each name is unique.
+    disabled: list = dataclasses.field(default_factory=list)
+
+    @property
+    def queues(self):
+        return [*LOCAL_QUEUES, *self.disabled]
 
 
 def matches(pattern, levels):
@@ -81,9 +89,11 @@ class MqNetwork:
         self.topics = {}
         self._add_channels()
         self._add_topics()
+        for name in self.random.sample(list(self.managers), len(self.managers) - 1):
+            self.managers[name].disabled.append(f"CLOSED.{name}")
         # A definition refers only to earlier rounds, so no name leads in a circle.
         for number in range(6):
-            known = {name: [*LOCAL_QUEUES, *(n for n in manager.names if n[0] in "AR")] for name, manager in self.managers.items()}
+            known = {name: [*manager.queues, *(n for n in manager.names if n[0] in "AR")] for name, manager in self.managers.items()}
             for manager in self.managers.values():
                 self._add_name(manager, number, known)
         for manager in self.managers.values():
@@ -137,7 +147,8 @@ class MqNetwork:
     def _add_subscriptions(self, manager):
         while len(manager.subscriptions) < 5:
             far = self.random.choice(["", "", manager.name, "HERE", *self.managers])
-            queue = self.random.choice([*LOCAL_QUEUES, *(n for n in self.managers.get(far, manager).names if n[0] in "AR")])
+            host = self.managers.get(far, manager)
+            queue = self.random.choice([*host.queues, *(n for n in host.names if n[0] in "AR")])
             if self.random.random() < 0.3:
                 subscription = Subscription(self.random.choice(list(self.topics)), self.random.choice(["", "#", "eu"]), queue, far)
             else:
@@ -157,6 +168,11 @@ class MqNetwork:
         """The MQSC script of a queue manager. `ports` has the listener port of each."""
         manager = self.managers[name]
         lines = [f"DEFINE QLOCAL('{queue}')" for queue in [*LOCAL_QUEUES, DEAD, "PROBE"]]
+        lines += [f"DEFINE QLOCAL({queue}) PUT(DISABLED)" for queue in manager.disabled]
+        lines += [
+            f"SET AUTHREC PROFILE('**') OBJTYPE(QUEUE) PRINCIPAL('{USER}') AUTHADD(ALLMQI)",
+            f"SET AUTHREC PROFILE(SYSTEM.BASE.TOPIC) OBJTYPE(TOPIC) PRINCIPAL('{USER}') AUTHADD(ALLMQI)",
+        ]
         for xmitq, far in manager.xmitqs.items():
             lines += [
                 f"DEFINE QLOCAL({xmitq}) USAGE(XMITQ)",
@@ -210,6 +226,8 @@ class MqNetwork:
             if named.is_topic:
                 return (publish or self.publish)(at, self.topics[named.target].string)
             queue, named = named.target, manager.names.get(named.target)
+        if queue in manager.disabled:
+            raise Unresolved
         if queue in LOCAL_QUEUES:
             return [(at, queue)]
         # A name behind an alias of the local queue manager must resolve locally.

@@ -41,10 +41,12 @@ struct Mapping {
 }
 
 /// `USERSRC`: where the identity of a connection comes from.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Source {
     Channel,
     Map(String),
+    /// The identity of a certificate depends on its address, or on more than its common name.
+    Ambiguous,
 }
 
 /// What a connection says about itself.
@@ -80,10 +82,19 @@ impl Mapping {
         match (self.kind.as_str(), claim) {
             ("USERMAP", Claim::User(user)) => self.name == user,
             ("SSLPEERMAP", Claim::Certificate(name)) => {
-                common_name(&self.name).is_some_and(|it| it.0 == name)
+                common_name(&self.name).is_some_and(|it| it.0.eq_ignore_ascii_case(name))
             }
             _ => false,
         }
+    }
+
+    /// Whether this rule for certificates names no single common name, and may take precedence over one that does.
+    /// Only a wildcard for the common name alone is certain to be less specific.
+    fn may_override_common_name(&self) -> bool {
+        let name = self.name.trim().to_ascii_uppercase();
+        let is_wildcard =
+            name == "*" || (name.starts_with("CN=") && name.contains('*') && !name.contains([',', ';']));
+        self.kind == "SSLPEERMAP" && common_name(&self.name).is_none() && (self.has_issuer || !is_wildcard)
     }
 }
 
@@ -102,14 +113,20 @@ pub(super) fn is_rule(command: &Command) -> bool {
 impl Rules {
     /// Reads the commands, and accounts for them.
     pub(super) fn read(commands: &[Command], are_enabled: bool, accountant: &mut Accountant) -> Self {
-        // Profile, type, name and address identify a rule.
-        let mut kept: BTreeMap<[&str; 4], &Command> = BTreeMap::new();
+        // Profile, type, name, address and issuer identify a rule.
+        let mut kept: BTreeMap<[&str; 5], &Command> = BTreeMap::new();
         let mut rules = Self::default();
         for command in commands {
             let [profile, kind, action] = ["CHLAUTH", "TYPE", "ACTION"].map(|keyword| command.value(keyword));
             let name =
                 ["CLNTUSER", "SSLPEER", "QMNAME"].map(|keyword| command.value(keyword)).into_iter().max();
-            let key = [profile, kind, name.unwrap_or_default(), command.value("ADDRESS")];
+            let key = [
+                profile,
+                kind,
+                name.unwrap_or_default(),
+                command.value("ADDRESS"),
+                command.value("SSLCERTI").trim(),
+            ];
             let (fate, note) = match (kind, action) {
                 _ if !are_enabled => (Fate::Needless, "the queue manager has CHLAUTH(DISABLED)"),
                 ("BLOCKADDR", _) => rules.block(command),
@@ -130,7 +147,8 @@ impl Rules {
             };
             whole(accountant, command, fate, note);
         }
-        for ([profile, kind, name, address], command) in kept.into_iter().filter(|(_, it)| !only_warns(it)) {
+        for ([profile, kind, name, address, _], command) in kept.into_iter().filter(|(_, it)| !only_warns(it))
+        {
             let (profile, admits) = (rules.profiles.entry(profile.to_owned()).or_default(), admits(command));
             profile.mappings.push(Mapping::of(command, name));
             for net in networks(address).unwrap_or_default() {
@@ -199,12 +217,18 @@ impl Rules {
     /// A login is not tied to an address here. So a rule that admits a name only from some addresses admits nobody, and one that
     /// refuses it from some refuses it from all.
     pub(super) fn sources(&self, channel: &str, claim: Claim<'_>) -> Vec<Source> {
+        let is_certificate = matches!(claim, Claim::Certificate(_));
         let mut sources = Vec::new();
         for mappings in self.profiles_of(channel).into_iter().map(|name| &self.profiles[name].mappings) {
             let named: Vec<&Mapping> = mappings.iter().filter(|rule| rule.names(claim)).collect();
             if named.iter().any(|rule| rule.source.is_none()) {
                 return sources;
             } else if let Some(rule) = named.iter().find(|rule| rule.is_everywhere) {
+                let overrides =
+                    |other: &Mapping| other.may_override_common_name() && other.source != rule.source;
+                if is_certificate && mappings.iter().any(overrides) {
+                    sources.push(Source::Ambiguous);
+                }
                 return sources.into_iter().chain(rule.source.clone()).collect();
             }
             let is_pattern = |rule: &Mapping| rule.kind == "SSLPEERMAP" && common_name(&rule.name).is_none();
@@ -221,6 +245,11 @@ impl Rules {
             }
             let mut by_address = mappings.iter().filter(|rule| rule.kind == "ADDRESSMAP");
             sources.extend(by_address.clone().filter_map(|rule| rule.source.clone()));
+            let maps_some =
+                |rule: &Mapping| !rule.is_everywhere && matches!(rule.source, Some(Source::Map(_)));
+            if is_certificate && by_address.clone().any(maps_some) {
+                sources.push(Source::Ambiguous);
+            }
             if by_address.any(|rule| rule.is_everywhere) {
                 return sources;
             }

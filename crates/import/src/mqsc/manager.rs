@@ -1,6 +1,7 @@
 //! The queue manager and its listeners: `[broker]`, `[[listener]]`, `[[user]]`.
 
 use super::objects::Object;
+use super::users::LinkLogin;
 use super::{Importer, keywords};
 use crate::Fate;
 use crate::document::{CERTIFICATE, Head, is_host};
@@ -10,6 +11,8 @@ use postroad_model::name::{check_broker_name, check_queue_name};
 /// The name with which all imported brokers log in at each other, and the file with its password.
 pub(super) const USER: &str = "postroad";
 pub(super) const PASSWORD_FILE: &str = "secrets/postroad";
+/// The administrator where [`USER`] is none.
+pub(super) const ADMINISTRATOR: &str = "postroad-admin";
 
 impl Importer {
     pub(super) fn name(&mut self, name: Option<&str>) {
@@ -116,7 +119,26 @@ impl Importer {
         }
         self.out.http_listener();
         self.client_users();
-        let has_link_users = self.link_users();
+        match self.link_users() {
+            LinkLogin::Restricted => self.restricted_link_user(),
+            login => self.administrator(login == LinkLogin::PerIdentity),
+        }
+    }
+
+    fn restricted_link_user(&mut self) {
+        let user = self.out.add(Head::User);
+        user.comment("The user of the links of all imported brokers. It is no administrator, so PUT(DISABLED) applies to it.");
+        user.comment(&format!("Write one password into {PASSWORD_FILE} at each of them."));
+        user.set("name", USER).set("password_file", PASSWORD_FILE).set("groups", [""; 0].as_slice());
+        user.set("link", true).set("brokers", vec!["*"]);
+        let user = self.out.add(Head::User);
+        user.comment(
+            "The administrator. Give each of your users its groups: else no authority entry limits it.",
+        );
+        user.set("name", ADMINISTRATOR).set("password_file", format!("secrets/{ADMINISTRATOR}"));
+    }
+
+    fn administrator(&mut self, has_link_users: bool) {
         let user = self.out.add(Head::User);
         user.comment(
             "The user of the links of all imported brokers. It names no groups, so it is an administrator.",

@@ -86,7 +86,13 @@ impl Importer {
                 continue;
             }
             let (who, queue) = ("anyone".to_owned(), object.name.clone());
-            let note = "an [[authority]] that denies it; that binds no administrator, and nobody where there are no logins";
+            let note = if keyword == "PUT" {
+                self.users.has_put_disabled_queue = true;
+                "an [[authority]] that denies it, also to neighbours and for queues of this name at other brokers; \
+                 that binds no administrator, and nobody where there are no logins"
+            } else {
+                "an [[authority]] that denies it; that binds no administrator, and nobody where there are no logins"
+            };
             match self.out.authority(&AuthoritySettings { who, queue, deny, ..AuthoritySettings::default() })
             {
                 Ok(()) => self.value(object, keyword, Fate::Changed, note),

@@ -5,12 +5,14 @@
 
 use super::Importer;
 use super::addresses::{Claim, Source};
-use super::manager::USER;
+use super::manager::{ADMINISTRATOR, USER};
 use super::objects::Object;
 use crate::Fate;
+use crate::account::Subject;
 use crate::document::{Head, Table, file_name};
 use postroad_model::name::check_object_name;
 use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
 
 /// The administrator of a queue manager.
 const PRIVILEGED: &str = "mqm";
@@ -23,11 +25,35 @@ pub(super) const CERTIFICATE_USER: &str = "a [[user]] with certificate = true, i
 #[derive(Debug, Default)]
 pub(super) struct Inbound {
     name: String,
+    /// The command that defines it.
+    subject: Option<Rc<Subject>>,
     is_for_clients: bool,
+    /// `CHLTYPE(SVR)`: no message comes in over it.
+    only_sends: bool,
     mca_user: String,
     needs_certificate: bool,
     /// `SSLPEER`.
     peer: String,
+}
+
+/// What a channel does with the certificates of one common name.
+struct CertificateLogin<'c> {
+    channel: &'c Inbound,
+    /// `None` if the common name alone does not determine it.
+    identity: Option<String>,
+    /// Nothing but the common name was checked.
+    is_whole: bool,
+}
+
+/// The user as whom neighbours log in.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum LinkLogin {
+    /// [`USER`], an administrator.
+    Administrator,
+    /// [`USER`], with authority entries.
+    Restricted,
+    /// `link-NAME`.
+    PerIdentity,
 }
 
 /// The users that stand for the identities of the channels.
@@ -36,7 +62,9 @@ pub(super) struct Users {
     pub(super) channels: Vec<Inbound>,
     /// `ADOPTCTX(YES)`: a user who logs in keeps that identity in spite of the channel's `MCAUSER`.
     pub(super) adopts_login: bool,
-    /// The identity of each user that was written.
+    /// A local queue has `PUT(DISABLED)`. Its denial binds no administrator, so no neighbour may be one.
+    pub(super) has_put_disabled_queue: bool,
+    /// The identity of each user that was written; blank if it has none.
     identities: BTreeMap<String, String>,
 }
 
@@ -73,6 +101,7 @@ fn is_usable(name: &str) -> bool {
         && !name.starts_with("link-")
         && !name.eq_ignore_ascii_case("nobody")
         && name != USER
+        && name != ADMINISTRATOR
 }
 
 impl Importer {
@@ -83,7 +112,9 @@ impl Importer {
         let peer = if has_tls { object.text("SSLPEER").trim().to_owned() } else { String::new() };
         let channel = Inbound {
             name: object.name.clone(),
+            subject: Some(Rc::clone(&object.subject)),
             is_for_clients,
+            only_sends: object.text("CHLTYPE") == "SVR",
             mca_user: object.text("MCAUSER").trim().to_owned(),
             needs_certificate: has_tls && object.text("SSLCAUTH") != "OPTIONAL",
             peer,
@@ -110,15 +141,19 @@ impl Importer {
     fn identities(&self, channel: &Inbound, claim: Claim<'_>) -> BTreeSet<String> {
         let is_adopted = self.users.adopts_login && matches!(claim, Claim::User(_));
         let identity = |source: &Source| match source {
-            Source::Map(user) => user.clone(),
-            Source::Channel if is_adopted => String::new(),
-            Source::Channel => channel.mca_user.clone(),
+            Source::Map(user) => Some(user.clone()),
+            Source::Channel if is_adopted => Some(String::new()),
+            Source::Channel => Some(channel.mca_user.clone()),
+            Source::Ambiguous => None,
         };
         let is_admitted = |identity: &String| {
-            let user = if let (Claim::User(own), "") = (claim, identity.as_str()) { own } else { identity };
+            let user = match claim {
+                Claim::User(own) | Claim::Certificate(own) if identity.is_empty() => own,
+                _ => identity,
+            };
             !channel.is_for_clients || !self.rules.blocks(&channel.name, user)
         };
-        self.rules.sources(&channel.name, claim).iter().map(identity).filter(is_admitted).collect()
+        self.rules.sources(&channel.name, claim).iter().filter_map(identity).filter(is_admitted).collect()
     }
 
     /// Writes the users of clients, and who may connect.
@@ -172,23 +207,40 @@ impl Importer {
         self.users.channels = all;
     }
 
+    /// The login of a certificate at a channel; `None` if the channel refuses it.
+    fn certificate_login<'c>(
+        &self,
+        channel: &'c Inbound,
+        name: &str,
+        is_whole: bool,
+    ) -> Option<CertificateLogin<'c>> {
+        let claim = Claim::Certificate(name);
+        let mut identities = self.identities(channel, claim);
+        let first = identities.pop_first()?;
+        let is_ambiguous =
+            !identities.is_empty() || self.rules.sources(&channel.name, claim).contains(&Source::Ambiguous);
+        let identity = if first.is_empty() { name.to_owned() } else { first };
+        Some(CertificateLogin {
+            channel,
+            identity: (!is_ambiguous).then_some(identity),
+            is_whole: is_whole && self.rules.needs_only_common_name(name),
+        })
+    }
+
     /// Writes a user for each certificate that a channel or a rule names, and returns them.
     fn certificate_users(&mut self, channels: &[&Inbound]) -> BTreeSet<String> {
-        let mut found: BTreeMap<String, (String, bool)> = BTreeMap::new();
+        let mut found: BTreeMap<String, CertificateLogin<'_>> = BTreeMap::new();
         for channel in channels {
             let peers =
                 if channel.peer.is_empty() { self.rules.named_peers() } else { vec![channel.peer.as_str()] };
-            for (name, is_whole) in peers.into_iter().filter_map(common_name) {
-                if let Some(identity) = self.identities(channel, Claim::Certificate(name)).pop_first() {
-                    let is_whole = is_whole && self.rules.needs_only_common_name(name);
-                    found.entry(name.to_owned()).or_insert((identity, is_whole));
-                }
-            }
+            let mut names: Vec<_> = peers.into_iter().filter_map(common_name).collect();
             // Any certificate had the channel's identity, so one with that name may have it.
             if channel.needs_certificate && channel.peer.is_empty() && is_usable(&channel.mca_user) {
-                let identity = self.identities(channel, Claim::Certificate(&channel.mca_user)).pop_first();
-                if let Some(identity) = identity {
-                    found.entry(channel.mca_user.clone()).or_insert((identity, true));
+                names.push((&channel.mca_user, true));
+            }
+            for (name, is_whole) in names {
+                if let Some(login) = self.certificate_login(channel, name, is_whole) {
+                    found.entry(name.to_owned()).or_insert(login);
                 }
             }
         }
@@ -198,36 +250,73 @@ impl Importer {
         if !found.is_empty() || channels.iter().any(|channel| channel.needs_certificate) {
             self.out.table(Head::Tls).set("client_ca", CLIENT_CA);
         }
-        for (name, (identity, is_whole)) in &found {
+        for (name, login) in &found {
             let user = self.out.add(Head::User).set("name", name.as_str()).set("certificate", true);
             user.set("groups", [""; 0].as_slice());
-            if !is_whole {
+            if login.identity.is_none() {
+                let note = format!(
+                    "the user '{name}' is denied 'connect' and gets no authority records, because CHLAUTH rules for addresses or \
+                     other certificate fields may change its identity or refuse it: grant its permissions, then remove the denial"
+                );
+                user.comment("Its identity depended on its address or on other certificate fields: see the import report.");
+                if let Some(subject) = &login.channel.subject {
+                    self.accountant.note(subject, subject.line, "", Fate::Missing, &note);
+                }
+            } else if !login.is_whole {
                 user.comment("Only the common name is compared here. If the CA issues it to nobody else, remove the entry that denies 'connect'.");
+            }
+            if login.identity.is_none() || !login.is_whole {
                 self.out.connect(&format!("user:{name}"), false);
             }
-            self.users
-                .identities
-                .insert(name.clone(), if identity.is_empty() { name.clone() } else { identity.clone() });
+            self.users.identities.insert(name.clone(), login.identity.clone().unwrap_or_default());
         }
         found.keys().map(|name| format!("user:{name}")).collect()
     }
 
-    /// Writes a user for each identity of the channels from other queue managers. False if all of them are privileged.
-    pub(super) fn link_users(&mut self) -> bool {
-        let channels = self.users.channels.iter().filter(|channel| !channel.is_for_clients);
-        let has_channels = channels.clone().next().is_some();
-        let identities = channels.flat_map(|channel| self.identities(channel, Claim::AnyManager));
-        let identities: BTreeSet<String> =
-            identities.map(|it| if it.is_empty() { PRIVILEGED.to_owned() } else { it }).collect();
-        if !has_channels || identities.iter().eq([PRIVILEGED]) {
-            return false;
+    /// The identities of the channels from other queue managers, and whether each may deliver messages.
+    fn link_identities(&self) -> BTreeMap<String, bool> {
+        let mut identities = BTreeMap::new();
+        for channel in self.users.channels.iter().filter(|channel| !channel.is_for_clients) {
+            for identity in self.identities(channel, Claim::AnyManager) {
+                let identity = if identity.is_empty() { PRIVILEGED.to_owned() } else { identity };
+                *identities.entry(identity).or_default() |= !channel.only_sends;
+            }
         }
-        for identity in identities.iter().filter(|identity| is_usable(identity)) {
-            let user = self.password_user(&format!("link-{identity}"), identity);
+        identities
+    }
+
+    /// Writes a user for each identity of the channels from other queue managers, unless all of them are privileged.
+    pub(super) fn link_users(&mut self) -> LinkLogin {
+        let identities = self.link_identities();
+        if self.users.channels.iter().all(|channel| channel.is_for_clients) {
+            return LinkLogin::Administrator;
+        }
+        if identities.keys().eq([PRIVILEGED]) {
+            if !self.users.has_put_disabled_queue {
+                return LinkLogin::Administrator;
+            }
+            self.grant_messaging(USER);
+            return LinkLogin::Restricted;
+        }
+        for (identity, delivers) in identities.iter().filter(|(identity, _)| is_usable(identity)) {
+            let name = format!("link-{identity}");
+            let is_privileged = identity == PRIVILEGED && *delivers;
+            let is_admin = is_privileged && !self.users.has_put_disabled_queue;
+            let user = self.password_user(&name, identity);
             user.set("link", true).set("brokers", vec!["*"]);
-            user.set("groups", if identity == PRIVILEGED { vec!["admin"] } else { Vec::new() });
+            user.set("groups", if is_admin { vec!["admin"] } else { Vec::new() });
+            if is_privileged && !is_admin {
+                self.grant_messaging(&name);
+            }
         }
-        true
+        LinkLogin::PerIdentity
+    }
+
+    /// Allows a link user to send and receive everywhere. Unlike the group `admin`, this yields to the denials of single queues.
+    fn grant_messaging(&mut self, user: &str) {
+        let name = format!("imported-{}", self.out.count(Head::Authority) + 1);
+        let entry = self.out.add(Head::Authority).set("name", name).set("who", format!("user:{user}"));
+        entry.set("allow", vec!["send", "receive"]);
     }
 
     fn password_user(&mut self, name: &str, identity: &str) -> &mut Table {

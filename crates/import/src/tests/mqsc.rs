@@ -71,7 +71,7 @@ DEFINE CHANNEL(QM2.QM1) CHLTYPE(RCVR) MRRTY(5) MRTMR(250)
 DEFINE CHANNEL(QM1.QM3) CHLTYPE(SDR) CONNAME('qm3') XMITQ(QM3) SSLCIPH(ANY_TLS12)
 DEFINE QALIAS(J) TARGET('Jobs') PUT(DISABLED) DEFPRTY(7) DEFPSIST(YES)
 DEFINE LISTENER(L) TRPTYPE(TCP) PORT(1414) CONTROL(QMGR)
-DEFINE SUB(EU) TOPICSTR('/orders/eu') DEST('Jobs') SELECTOR('size > 3')
+DEFINE SUB(EU) TOPICSTR('/orders/eu') DEST('Jobs.failed') SELECTOR('size > 3')
 DEFINE SUB(ALL) TOPICSTR('orders/*') DEST('Jobs')
 ";
 
@@ -94,8 +94,13 @@ address = "127.0.0.1:8161"
 [[user]]
 name = "postroad"
 password_file = "secrets/postroad"
+groups = []
 link = true
 brokers = ["*"]
+
+[[user]]
+name = "postroad-admin"
+password_file = "secrets/postroad-admin"
 
 [[queue]]
 name = "Jobs"
@@ -154,14 +159,19 @@ xmitq = ["QM3"]
 [[subscription]]
 name = "EU"
 selector = "size > 3"
-to = "Jobs"
+to = "Jobs.failed"
 topic = "/orders/eu"
 
 [[authority]]
 name = "imported-1"
 deny = ["send"]
 queue = "Jobs"
-who = "anyone""##;
+who = "anyone"
+
+[[authority]]
+name = "imported-2"
+who = "user:postroad"
+allow = ["send", "receive"]"##;
 
 #[test]
 fn a_queue_manager_is_imported_with_everything_in_it() {

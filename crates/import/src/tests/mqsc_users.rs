@@ -1,7 +1,7 @@
 //! `MCAUSER`, client certificates and user rules of `CHLAUTH` open nothing that was closed.
 
-use super::{checked, options, tables};
-use crate::mqsc;
+use super::{checked, entries, options, tables};
+use crate::{Fate, mqsc};
 use postroad_testkit::proves;
 
 const DIRECTORY: &str = "DEFINE AUTHINFO(DIR) AUTHTYPE(IDPWLDAP) CONNAME(ldap) BASEDNU('ou=staff') ADOPTCTX(YES)\nALTER QMGR CONNAUTH(DIR)\n";
@@ -14,9 +14,9 @@ fn access(script: &str) -> Vec<String> {
     let imported = mqsc(script, &options()).unwrap();
     let config = checked(&imported);
     let users = config.users.iter().filter(|user| user.name != "postroad").map(|user| {
-        assert!(user.groups.is_empty() || user.name == "link-mqm", "{user:?}");
         let login = if user.certificate { "certificate" } else { "password" };
-        format!("{} by {login}", user.name)
+        let groups = user.groups.iter().map(|group| [" in ", group].concat()).collect::<String>();
+        format!("{} by {login}{groups}", user.name)
     });
     let text = tables(&imported);
     let entries = text.split("\n\n").filter(|table| table.starts_with("[[authority]]")).map(|table| {
@@ -110,4 +110,96 @@ fn a_neighbour_is_no_administrator_if_its_channel_had_an_mcauser() {
     assert!(checked(&mqsc(&closed, &options()).unwrap()).users.iter().all(|user| !user.link));
     let mapped = format!("{closed}SET CHLAUTH(A) TYPE(SSLPEERMAP) SSLPEER('CN=QM2') MCAUSER('app')");
     assert_eq!(access(&mapped), ["link-app by password"]);
+}
+
+const TLS_CHANNEL: &str = "DEFINE CHANNEL(A) CHLTYPE(SVRCONN) SSLCIPH(ANY_TLS12)";
+
+fn peer_rule(peer: &str, rest: &str) -> String {
+    format!("SET CHLAUTH(A) TYPE(SSLPEERMAP) SSLPEER('{peer}') {rest}\n")
+}
+
+/// Whether the certificate with this common name can connect.
+fn admits_certificate(script: &str, name: &str) -> bool {
+    let access = access(script);
+    access.contains(&format!("{name} by certificate"))
+        && !access.contains(&format!("deny connect user:{name}"))
+}
+
+#[test]
+fn a_certificate_does_not_get_the_identity_of_one_address() {
+    let channel = format!("{RECORD}{TLS_CHANNEL} SSLPEER('CN=alice') MCAUSER('low')\n");
+    assert!(admits_certificate(&channel, "alice"));
+    let mapped = "SET CHLAUTH(A) TYPE(ADDRESSMAP) ADDRESS('10.0.0.1') USERSRC(MAP) MCAUSER('app')\n";
+    for script in [format!("{channel}{mapped}"), format!("{channel}{mapped}{BACKSTOP}")] {
+        assert!(!admits_certificate(&script, "alice"), "{script}");
+        assert!(!access(&script).contains(&"allow send Q user:alice".to_owned()), "{script}");
+        let lost = entries(&mqsc(&script, &options()).unwrap(), Fate::Missing);
+        assert!(lost.iter().any(|entry| entry.contains("'alice' is denied 'connect'")), "{lost:#?}");
+    }
+}
+
+#[test]
+fn a_refusal_for_one_issuer_is_a_rule_of_its_own() {
+    let open = format!("{TLS_CHANNEL}\n{}", peer_rule("CN=bob", "MCAUSER('app')"));
+    assert!(admits_certificate(&open, "bob"));
+    let closed = open + &peer_rule("CN=bob", "SSLCERTI('CN=OldCA') USERSRC(NOACCESS)");
+    assert!(!admits_certificate(&closed, "bob"));
+}
+
+#[test]
+fn a_refusal_by_another_certificate_field_holds_beside_a_common_name() {
+    let open = format!("{TLS_CHANNEL}\n{}", peer_rule("CN=alice", "MCAUSER('app')"));
+    for (peer, is_admitted) in [("SERIALNUMBER=01:02", false), ("CN=a*,O=X", false), ("CN=*", true)] {
+        let script = format!("{open}{}", peer_rule(peer, "USERSRC(NOACCESS)"));
+        assert_eq!(admits_certificate(&script, "alice"), is_admitted, "{peer}");
+    }
+}
+
+#[test]
+fn a_refusal_of_a_common_name_ignores_case() {
+    let open = format!("{TLS_CHANNEL} MCAUSER('carl')\n");
+    assert!(admits_certificate(&open, "carl"));
+    assert!(!admits_certificate(&(open + &peer_rule("CN=Carl,O=X", "USERSRC(NOACCESS)")), "carl"));
+}
+
+#[test]
+fn a_blocked_user_cannot_log_in_by_certificate() {
+    let open = format!("{TLS_CHANNEL}\n{}", peer_rule("CN=alice", "USERSRC(CHANNEL)"));
+    assert!(admits_certificate(&open, "alice"));
+    assert!(!admits_certificate(&(open + "SET CHLAUTH(A) TYPE(BLOCKUSER) USERLIST('alice')"), "alice"));
+}
+
+#[test]
+fn a_server_channel_creates_no_administrator() {
+    let script = "DEFINE QLOCAL(X) USAGE(XMITQ)\nDEFINE CHANNEL(OUT) CHLTYPE(SVR) XMITQ(X)\n\
+                  DEFINE CHANNEL(IN) CHLTYPE(RCVR) MCAUSER('nobody')\n";
+    assert_eq!(access(script), ["link-mqm by password"]);
+    assert_eq!(
+        access(&format!("{script}DEFINE CHANNEL(OPEN) CHLTYPE(RCVR)")),
+        ["link-mqm by password in admin"]
+    );
+}
+
+#[test]
+fn no_neighbour_is_an_administrator_beside_a_put_disabled_queue() {
+    let script = "DEFINE QLOCAL(Q) PUT(DISABLED)\nDEFINE CHANNEL(A) CHLTYPE(RCVR)\n";
+    let expected =
+        ["postroad-admin by password in admin", "deny send Q anyone", "allow send, receive user:postroad"];
+    assert_eq!(access(script), expected);
+    let config = checked(&mqsc(script, &options()).unwrap());
+    assert!(config.users.iter().all(|user| user.link == user.groups.is_empty()));
+
+    let mixed = format!("{script}DEFINE CHANNEL(B) CHLTYPE(RCVR) MCAUSER('nobody')");
+    assert_eq!(
+        access(&mixed),
+        ["link-mqm by password", "deny send Q anyone", "allow send, receive user:link-mqm"]
+    );
+}
+
+#[test]
+fn no_subscription_fills_a_put_disabled_queue() {
+    let script = "DEFINE QLOCAL(Q)\nDEFINE SUB(S) TOPICSTR('news') DEST(Q)\nALTER QLOCAL(Q) PUT(DISABLED)";
+    let imported = mqsc(script, &options()).unwrap();
+    assert!(!tables(&imported).contains("[[subscription]]"));
+    assert!(entries(&imported, Fate::Missing).concat().contains("its destination has PUT(DISABLED)"));
 }
