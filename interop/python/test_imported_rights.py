@@ -3,7 +3,7 @@
 import pytest
 
 from harness import Broker, Refused, eventually, proves
-from harness.imports import add_users, connect, import_into, start_all
+from harness.imports import PASSWORD, add_users, connect, import_into, start_all
 
 MQSC = """
 DEFINE QLOCAL(SHOP.ORDERS)
@@ -129,6 +129,9 @@ SET AUTHREC PROFILE('OLD') PRINCIPAL('relay') OBJTYPE(QUEUE) AUTHADD(PUT)
 """)
     assert "takes another local queue" in report
     add_users(broker, "app", "gone", "relay")
+    with open(broker.config, "a") as config:
+        config.write(f'[[user]]\nname = "root"\npassword = "{PASSWORD}"\n')
+    broker.api.login = ("root", PASSWORD)
     app = connect(broker.start(), "app")
     for client, address in [(app, "PAY"), (app, "REMOTE"), (connect(broker, "relay"), "ANY@OLD")]:
         client.sender(address).send("x")

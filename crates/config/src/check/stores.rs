@@ -20,6 +20,12 @@ pub(super) fn check(draft: &Draft, directory: &Directory<'_>, sink: &Sink<'_>) {
         for object in &defined.objects {
             let letters = object.value.settings.redelivery.dead_letter_queue.as_deref();
             checker.queue(letters, None, "dead_letter_queue", &object.places);
+            checker.queue(
+                object.value.settings.expiry_queue.as_deref(),
+                None,
+                "expiry_queue",
+                &object.places,
+            );
         }
     }
     for queue in &draft.queues {

@@ -17,7 +17,9 @@ use postroad_model::definition::{
 use postroad_model::fields::Settings;
 use postroad_model::refusal::Code;
 use postroad_model::refusal::Refusal;
-use postroad_model::settings::{ChannelSettings, Defaults, JoinSettings, NamedObjectSettings, QueueSettings};
+use postroad_model::settings::{
+    BrokerSettings, ChannelSettings, Defaults, JoinSettings, NamedObjectSettings, QueueSettings,
+};
 use things::Bases;
 pub(crate) use things::Thing;
 
@@ -129,12 +131,7 @@ pub(crate) fn document(mut root: Table<'_>, broker_name: &str) -> Draft {
         broker::zone(table, &mut config.broker);
     }
     telemetry(&mut root, &mut config);
-    let rules = root.tables("dlq_rule", "[[dlq_rule]]");
-    config.broker.dead_letter_rules = rules.into_iter().filter_map(broker::dead_letter_rule).collect();
-    let rules = root.tables("virtual_topic", "[[virtual_topic]]");
-    config.broker.virtual_topics = rules.into_iter().map(broker::virtual_topic).collect();
-    let limits = root.tables("user_limits", "[[user_limits]]");
-    config.broker.user_limits = limits.into_iter().filter_map(broker::user_limits).collect();
+    rules(&mut root, &mut config.broker);
     let users: Vec<_> = root.tables("user", "[[user]]").into_iter().filter_map(broker::user).collect();
     let security = logins(&mut root, !users.is_empty(), &mut config);
     if let Some(table) = root.table("tls", "[tls]") {
@@ -166,6 +163,16 @@ pub(crate) fn document(mut root: Table<'_>, broker_name: &str) -> Draft {
     root.unsupported(LATER);
     root.finish();
     Draft { config, is_named, security, listeners, channels, queues, joins, others, users }
+}
+
+/// The lists of rules among the broker's settings.
+fn rules(root: &mut Table<'_>, settings: &mut BrokerSettings) {
+    let rules = root.tables("dlq_rule", "[[dlq_rule]]");
+    settings.dead_letter_rules = rules.into_iter().filter_map(broker::dead_letter_rule).collect();
+    let rules = root.tables("virtual_topic", "[[virtual_topic]]");
+    settings.virtual_topics = rules.into_iter().map(broker::virtual_topic).collect();
+    let limits = root.tables("user_limits", "[[user_limits]]");
+    settings.user_limits = limits.into_iter().filter_map(broker::user_limits).collect();
 }
 
 /// Reads the definitions of a kind that is not compared with others.

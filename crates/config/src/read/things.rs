@@ -33,7 +33,6 @@ const fn later(noun: Noun) -> &'static [&'static str] {
             "max_window",
             "serial_window",
             "max_consumers",
-            "expiry_queue",
             "max_inactive",
             "stale_alarm_after",
             "max_backlog_bytes",

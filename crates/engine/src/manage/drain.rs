@@ -54,9 +54,9 @@ pub(super) fn drain(
             (Backlog::Scheduled { name, is_topic }, _) => {
                 let placed = place_of_job(broker, name, *is_topic)?;
                 schedule(broker, placed, message, sent)?;
-                job.into_iter().for_each(|job| {
-                    foreign::note_taken(&mut broker.storage, Some(SOURCE.to_owned()), job, true)
-                });
+                if let Some(job) = job {
+                    foreign::note_taken(&mut broker.storage, Some(SOURCE.to_owned()), job, true);
+                }
             }
             (Backlog::Subscription { .. }, _) => {
                 let log = broker.storage.topic_log();

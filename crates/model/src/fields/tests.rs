@@ -104,10 +104,15 @@ fn every_setting_has_help_and_takes_its_default() {
         for field in S::fields().iter() {
             assert!(!field.help.is_empty(), "{} has no help", field.name);
             assert!(!field.help.contains('`') && !field.help.contains('['), "{}: {}", field.name, field.help);
-            // A switch or limit that older releases do not know is left out while it is off.
-            let off = if field.kind == Kind::Boolean { json!(false) } else { json!(0) };
-            let default = defaults.get(&field.name).cloned().unwrap_or(off);
-            assert_eq!(field.default, default, "{}", field.name);
+            // A setting that older releases do not know is left out while it has its default.
+            let mut written = defaults.clone();
+            assert_eq!(
+                *written.entry(&field.name).or_insert(field.default.clone()),
+                field.default,
+                "{}",
+                field.name
+            );
+            assert!(serde_json::from_value::<S>(written.into()).unwrap() == S::default(), "{}", field.name);
             assert_eq!(field.read(&field.show(&field.default)), Ok(field.default.clone()), "{}", field.name);
             if let Kind::Word(words) = &field.kind {
                 assert!(words.iter().all(|word| !word.help.is_empty()), "{}: {words:?}", field.name);

@@ -100,10 +100,12 @@ fn a_policy_overrides_the_retention_of_an_auto_created_channel_and_a_peers_redel
 
 #[test]
 fn the_lists_of_settings_name_real_fields() {
-    assert_eq!(
-        held(&RedeliverySettings::default()).keys().map(String::as_str).collect::<BTreeSet<_>>(),
-        REDELIVERY.into()
-    );
+    let all = RedeliverySettings {
+        discard_non_persistent: true,
+        retry_rejected: true,
+        ..RedeliverySettings::default()
+    };
+    assert_eq!(held(&all).keys().map(String::as_str).collect::<BTreeSet<_>>(), REDELIVERY.into());
     for setting in IN_TRANSIT.into_iter().chain(IDENTITY).chain(OUTLETS) {
         assert!(QueueSettings::fields().get(setting).is_some(), "{setting}");
     }

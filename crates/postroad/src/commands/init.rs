@@ -45,6 +45,8 @@ pub(crate) struct InitCommand {
 
 /// The line of the file at which the samples begin.
 const SAMPLES: &str = "\n[[channel]]\n";
+/// The first line of the tables that a preset appends.
+const BEHIND_SAMPLES: &str = "\n[[policy]]\n";
 
 impl InitCommand {
     /// Does it.
@@ -52,11 +54,13 @@ impl InitCommand {
         check_broker_name(&self.name).map_err(|refusal| Failure::usage(refusal.message))?;
         let mut text = self.preset.example().replacen("broker-1", &self.name, 1);
         if let Some(at) = text.find(SAMPLES).filter(|_| self.no_samples) {
-            let samples = text.split_off(at);
+            let mut samples = text.split_off(at);
+            let of_preset = samples.find(BEHIND_SAMPLES).map(|at| samples.split_off(at)).unwrap_or_default();
             let is_definition = |line: &str| !line.is_empty() && !line.starts_with('#');
             text.extend(
                 samples.lines().flat_map(|line| [if is_definition(line) { "# " } else { "" }, line, "\n"]),
             );
+            text.push_str(&of_preset);
         }
         if self.file.as_os_str() == "-" {
             return print::line(text.trim_end());

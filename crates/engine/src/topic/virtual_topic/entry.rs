@@ -118,6 +118,6 @@ fn is_selected(broker: &Broker, queue: &str, event: &StoredEvent) -> bool {
     let passes = |selector| state.turn.passes(selector, &view);
     let mut here = queue.rings.all().filter_map(|consumer| broker.clients.consumers.get(consumer));
     let mut elsewhere = queue.routes.demand.iter().filter(|demand| demand.always_over.is_none());
-    here.any(|consumer| consumer.filter.as_ref().is_none_or(|selector| passes(selector)))
+    here.any(|consumer| consumer.filter.as_ref().is_none_or(&passes))
         || elsewhere.any(|demand| demand.selectors.is_empty() || demand.selectors.iter().any(&passes))
 }
