@@ -563,8 +563,11 @@ fn wills_that_wait_leave_room_for_links() {
 fn a_defined_channel_is_not_missed_for_a_leading_slash() {
     check(
         "channel shop/orders
-         publish topic:///shop/orders 1 => BAD_TOPIC
-         consume A topic:///shop/orders => BAD_TOPIC
+         consume A topic:///shop/orders
+         consume C shop/orders
+         publish topic:///shop/orders 1
+         got A = 1
+         got C = 1
          consume B topic:///other
          publish topic:///other 2
          got B = 2",

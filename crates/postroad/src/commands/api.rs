@@ -227,8 +227,10 @@ pub(crate) fn read<T: DeserializeOwned>(answer: &Value) -> Outcome<T> {
 impl Api {
     /// Whether the broker has the newer form of a behaviour. It counts as new if the user may not see its compatibility.
     pub(crate) fn has(&self, behaviour: Behaviour) -> bool {
-        let compatibility =
-            self.get(&Path::of("status")).and_then(|status| read::<Compatibility>(&status["compatibility"]));
+        // Releases before 0.4 do not report one.
+        let compatibility = self.get(&Path::of("status")).and_then(|status| {
+            status.get("compatibility").map_or(Ok(Compatibility::V0_3), read::<Compatibility>)
+        });
         compatibility.unwrap_or(Compatibility::NEWEST).has(behaviour)
     }
 
