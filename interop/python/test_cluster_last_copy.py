@@ -19,8 +19,11 @@ def test_a_recovered_member_starts_with_join_in_its_file(make_cluster):
     cluster = make_cluster()
     last = cluster.leader()
     last.queues("q")
+    # Two followers alone could confirm the message before the leader's disk has it.
+    first, second = cluster.followers()
+    first.kill()
     last.connect().sender("q").send("kept", durable=True)
-    for member in cluster.members:
+    for member in (last, second):
         member.kill()
     last.arguments = []
     last.configure('[cluster]\njoin = ["127.0.0.1:1"]')
