@@ -48,7 +48,7 @@ pub(crate) struct Consumer {
     /// Waits until it is open.
     reply: Reply,
     pub(crate) prefetch: u64,
-    /// What its queue has in place of the client's default.
+    /// The prefetch that its queue sets in place of the client's default.
     pub(crate) default_prefetch: Option<u32>,
     pub(crate) is_browser: bool,
     pub(crate) pull: Option<Pull>,

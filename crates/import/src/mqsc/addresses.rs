@@ -49,7 +49,7 @@ pub(super) enum Source {
     Ambiguous,
 }
 
-/// What a connection says about itself.
+/// The identity that a connection claims.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Claim<'a> {
     /// A user name. A blank one stands for all that no rule names.

@@ -29,7 +29,7 @@ const APPLICATION_TYPES: [(&str, i32); 14] = [
     ("WLM", 31),
 ];
 
-/// What the triggers of queues need from other objects.
+/// The definitions of other objects that the triggers of queues refer to.
 #[derive(Default)]
 pub(super) struct Triggers {
     /// For each `PROCESS`, a trigger with its attributes.

@@ -36,7 +36,7 @@ pub(super) struct Inbound {
     peer: String,
 }
 
-/// What a channel does with the certificates of one common name.
+/// A channel's login for the certificates of one common name.
 struct CertificateLogin<'c> {
     channel: &'c Inbound,
     /// `None` if the common name alone does not determine it.

@@ -15,7 +15,7 @@ const HEADER: &str = "\
 java.naming.factory.initial = org.apache.qpid.jms.jndi.JmsInitialContextFactory
 ";
 
-/// What a name is bound to.
+/// The target of a JNDI name.
 #[derive(Debug)]
 pub(super) struct Binding {
     /// The prefix of its key.

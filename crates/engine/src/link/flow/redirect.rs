@@ -17,7 +17,7 @@ pub(super) fn is_mark(uid: &StoreUid) -> bool {
     uid.0.starts_with(PREFIX)
 }
 
-/// What becomes of a message whose destination has changed here.
+/// The routing decision for a message whose destination has changed here.
 pub(super) enum Turn {
     /// It goes on like any other.
     Onward,
