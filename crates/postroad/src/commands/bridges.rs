@@ -1,4 +1,4 @@
-//! `postroad bridge`: connections to AMQP 1.0 and MQTT servers of any make.
+//! `postroad bridge`: connections to AMQP 1.0 and MQTT servers of any vendor.
 
 use super::api::ApiArgs;
 use super::define::{Definition, Kind, Name, Pattern};
@@ -13,7 +13,7 @@ use postroad_model::fields::Members;
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
-/// Bridges: connections to AMQP 1.0 and MQTT servers of any make
+/// Bridges: connections to AMQP 1.0 and MQTT servers of any vendor
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
