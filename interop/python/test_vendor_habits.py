@@ -3,7 +3,7 @@
 import proton
 import pytest
 
-from harness import eventually, proves, symbol
+from harness import Refused, eventually, proves, symbol
 
 FAILOVER = """
 [[dlq_rule]]
@@ -94,3 +94,49 @@ def test_only_the_release_of_the_oldest_delivery_counts(broker, count_released, 
     receiver.close()
     assert (broker.depth("DLQ", "queues"), broker.depth("Q", "queues")) == (dead, 3 - dead)
     proves("QU-20")
+
+
+def test_a_queue_without_put_refuses_producers_and_can_be_emptied(make_broker):
+    broker = make_broker()
+    broker.queues("Q")
+    broker.connect().sender("Q").send("before", durable=True)
+    broker.cli("queue", "alter", "Q", "--put", "false").check_returncode()
+    broker.restart()
+    client = broker.connect()
+    sender = client.sender("Q")
+    with pytest.raises(Refused, match="PUT_INHIBITED"):
+        sender.send("refused")
+    assert client.receiver("Q").accept(1) == ["before"]
+    broker.cli("queue", "alter", "Q", "--put", "true").check_returncode()
+    sender.send("after")
+    assert client.receiver("Q").accept(1) == ["after"]
+    proves("QU-21")
+
+
+def test_a_join_waits_for_a_queue_without_put(make_broker):
+    broker = make_broker()
+    broker.channels("orders")
+    broker.queues("Q", put=False)
+    join = broker.join("orders", "Q")
+    broker.connect().sender("orders").send("kept", durable=True)
+    eventually(lambda: broker.show_join(join)["state"] == "running", False)
+    assert broker.depth("Q", "queues") == 0
+    broker.queues("Q", put=True)
+    assert broker.connect().receiver("Q").accept(1) == ["kept"]
+
+
+@pytest.mark.parametrize("closed", [{"put": False}, {"paused": True}], ids=["put", "paused"])
+def test_a_closed_queue_attracts_no_messages(make_broker, closed):
+    a, b, c = (make_broker(name=name) for name in "ABC")
+    a.queues("jobs")
+    b.queues("jobs", **closed)
+    c.queues("jobs")
+    idle = b.connect()
+    idle.receiver("jobs", credit=100)
+    idle.round_trip()
+    a.link(b)
+    a.link(c)
+    sender = a.connect().sender("jobs")
+    for number in range(20):
+        sender.send(number, durable=True)
+    assert c.connect().receiver("jobs").accept(20) == list(range(20))

@@ -63,12 +63,12 @@ class Manager:
     xmitqs: dict = dataclasses.field(default_factory=dict)
     names: dict = dataclasses.field(default_factory=dict)
     subscriptions: list = dataclasses.field(default_factory=list)
-    # Local queues with PUT(DISABLED). The import also closes a queue of the same name further on, so each name is unique.
+    # Local queues with PUT(DISABLED).
     disabled: list = dataclasses.field(default_factory=list)
 
     @property
     def queues(self):
-        return [*LOCAL_QUEUES, *self.disabled]
+        return list(LOCAL_QUEUES)
 
 
 def matches(pattern, levels):
@@ -89,8 +89,8 @@ class MqNetwork:
         self.topics = {}
         self._add_channels()
         self._add_topics()
-        for name in self.random.sample(list(self.managers), len(self.managers) - 1):
-            self.managers[name].disabled.append(f"CLOSED.{name}")
+        for manager in self.random.sample(list(self.managers.values()), len(self.managers) - 1):
+            manager.disabled.append(self.random.choice(LOCAL_QUEUES))
         # A definition refers only to earlier rounds, so no name leads in a circle.
         for number in range(6):
             known = {name: [*manager.queues, *(n for n in manager.names if n[0] in "AR")] for name, manager in self.managers.items()}
@@ -168,7 +168,7 @@ class MqNetwork:
         """The MQSC script of a queue manager. `ports` has the listener port of each."""
         manager = self.managers[name]
         lines = [f"DEFINE QLOCAL('{queue}')" for queue in [*LOCAL_QUEUES, DEAD, "PROBE"]]
-        lines += [f"DEFINE QLOCAL({queue}) PUT(DISABLED)" for queue in manager.disabled]
+        lines += [f"ALTER QLOCAL('{queue}') PUT(DISABLED)" for queue in manager.disabled]
         lines += [
             f"SET AUTHREC PROFILE('**') OBJTYPE(QUEUE) PRINCIPAL('{USER}') AUTHADD(ALLMQI)",
             f"SET AUTHREC PROFILE(SYSTEM.BASE.TOPIC) OBJTYPE(TOPIC) PRINCIPAL('{USER}') AUTHADD(ALLMQI)",

@@ -69,6 +69,18 @@ impl State {
     }
 }
 
+/// Refuses every message of a queue with `put = false` (QU-21).
+#[inline]
+pub(crate) fn check_put(store: &Store) -> Result<(), Refusal> {
+    if store.queue().is_none_or(|queue| queue.settings.put) { Ok(()) } else { Err(put_inhibited(store)) }
+}
+
+#[cold]
+fn put_inhibited(store: &Store) -> Refusal {
+    let text = format!("queue '{}' accepts no messages: set its 'put' to true", store.name);
+    Refusal::new(Code::PutInhibited, store.name.to_string(), text)
+}
+
 #[cold]
 fn too_big(store: &Store, size: u64, limit: u64) -> Refusal {
     let text = format!("the message has {size} bytes, '{}' takes at most {limit}", store.name);

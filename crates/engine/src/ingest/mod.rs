@@ -19,7 +19,7 @@ pub(crate) mod post;
 
 use crate::broker::Broker;
 use crate::command::ConnId;
-use checks::check_message_id;
+use checks::{check_message_id, check_put};
 use event::Facts;
 use postroad_model::id::{BodyId, StoreKey};
 use postroad_model::message::Message;
@@ -73,6 +73,8 @@ enum Room {
 
 /// Which checks a message gets.
 struct Checks {
+    /// The queue's setting `put`.
+    put: bool,
     size: bool,
     /// The length of the message-id, the memory for messages, and `max_stored`.
     client: bool,
@@ -89,19 +91,19 @@ impl Source {
     #[rustfmt::skip]
     const fn checks(self) -> Checks {
         use Indexes::{Any, UntilFull, UntilFullOfDead, UntilShort};
-        let                            (size,  client, keys,  indexes,         reserve,    disk,  room) = match self {
-            Self::Client(conn) =>      (true,  true,   true,  UntilShort,      Some(conn), true,  Room::Make),
-            Self::Transaction(conn) => (true,  true,   true,  UntilShort,      Some(conn), true,  Room::Check),
-            Self::Forwarded =>         (true,  false,  true,  UntilFull,       None,       true,  Room::Make),
-            Self::Command =>           (true,  false,  true,  Any,             None,       true,  Room::Make),
-            Self::Broker =>            (true,  false,  false, Any,             None,       true,  Room::Make),
-            Self::DeadLetter =>        (false, false,  false, UntilFullOfDead, None,       true,  Room::Make),
-            Self::Refused(conn) =>     (false, false,  false, UntilFullOfDead, Some(conn), true,  Room::Make),
-            Self::Repeated =>          (false, false,  false, Any,             None,       true,  Room::Make),
-            Self::Rerouted =>          (false, false,  false, Any,             None,       false, Room::Make),
-            Self::Returned =>          (true,  false,  false, Any,             None,       true,  Room::Any),
+        let                            (put,   size,  client, keys,  indexes,         reserve,    disk,  room) = match self {
+            Self::Client(conn) =>      (true,  true,  true,   true,  UntilShort,      Some(conn), true,  Room::Make),
+            Self::Transaction(conn) => (true,  true,  true,   true,  UntilShort,      Some(conn), true,  Room::Check),
+            Self::Forwarded =>         (true,  true,  false,  true,  UntilFull,       None,       true,  Room::Make),
+            Self::Command =>           (true,  true,  false,  true,  Any,             None,       true,  Room::Make),
+            Self::Broker =>            (true,  true,  false,  false, Any,             None,       true,  Room::Make),
+            Self::DeadLetter =>        (false, false, false,  false, UntilFullOfDead, None,       true,  Room::Make),
+            Self::Refused(conn) =>     (false, false, false,  false, UntilFullOfDead, Some(conn), true,  Room::Make),
+            Self::Repeated =>          (false, false, false,  false, Any,             None,       true,  Room::Make),
+            Self::Rerouted =>          (false, false, false,  false, Any,             None,       false, Room::Make),
+            Self::Returned =>          (false, true,  false,  false, Any,             None,       true,  Room::Any),
         };
-        Checks { size, client, keys, indexes, reserve, disk, room }
+        Checks { put, size, client, keys, indexes, reserve, disk, room }
     }
 }
 
@@ -183,6 +185,9 @@ impl Broker {
     ) -> Result<(), Refusal> {
         let (checks, state) = (source.checks(), &self.storage.state);
         let store = &state.stores[key];
+        if checks.put {
+            check_put(store)?;
+        }
         if checks.size {
             state.check_size(store, size)?;
         }

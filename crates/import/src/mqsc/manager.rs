@@ -11,8 +11,6 @@ use postroad_model::name::{check_broker_name, check_queue_name};
 /// The name with which all imported brokers log in at each other, and the file with its password.
 pub(super) const USER: &str = "postroad";
 pub(super) const PASSWORD_FILE: &str = "secrets/postroad";
-/// The administrator where [`USER`] is none.
-pub(super) const ADMINISTRATOR: &str = "postroad-admin";
 
 impl Importer {
     pub(super) fn name(&mut self, name: Option<&str>) {
@@ -119,23 +117,8 @@ impl Importer {
         }
         self.out.http_listener();
         self.client_users();
-        match self.link_users() {
-            LinkLogin::Restricted => self.restricted_link_user(),
-            login => self.administrator(login == LinkLogin::PerIdentity),
-        }
-    }
-
-    fn restricted_link_user(&mut self) {
-        let user = self.out.add(Head::User);
-        user.comment("The user of the links of all imported brokers. It is no administrator, so PUT(DISABLED) applies to it.");
-        user.comment(&format!("Write one password into {PASSWORD_FILE} at each of them."));
-        user.set("name", USER).set("password_file", PASSWORD_FILE).set("groups", [""; 0].as_slice());
-        user.set("link", true).set("brokers", vec!["*"]);
-        let user = self.out.add(Head::User);
-        user.comment(
-            "The administrator. Give each of your users its groups: else no authority entry limits it.",
-        );
-        user.set("name", ADMINISTRATOR).set("password_file", format!("secrets/{ADMINISTRATOR}"));
+        let login = self.link_users();
+        self.administrator(login == LinkLogin::PerIdentity);
     }
 
     fn administrator(&mut self, has_link_users: bool) {

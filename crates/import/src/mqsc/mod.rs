@@ -117,8 +117,8 @@ struct Importer {
     out: Document,
     /// Kinds of the queues and queue-like objects by name.
     queues: BTreeMap<String, &'static str>,
-    /// `PUT` or `GET`, with a queue on which that is disabled. An alias has its own permissions, so it must be closed too.
-    disabled: BTreeSet<(&'static str, String)>,
+    /// Queues with `GET(DISABLED)`. An alias has its own permissions, so it must be closed too.
+    get_disabled: BTreeSet<String>,
     /// Topic strings of the topic objects.
     topics: BTreeMap<String, String>,
     /// The topic objects and streams that were defined.
@@ -216,9 +216,9 @@ impl Importer {
             match object.kind {
                 "QLOCAL" | "QREMOTE" | "QALIAS" | "QMODEL" => {
                     self.queues.insert(object.name.clone(), object.kind);
-                    let disabled =
-                        ["PUT", "GET"].into_iter().filter(|keyword| object.text(keyword) == "DISABLED");
-                    self.disabled.extend(disabled.map(|keyword| (keyword, object.name.clone())));
+                    if object.text("GET") == "DISABLED" {
+                        self.get_disabled.insert(object.name.clone());
+                    }
                     if object.text("TARGTYPE") == "TOPIC" {
                         self.topic_aliases.insert(object.name.clone());
                     }

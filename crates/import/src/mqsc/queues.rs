@@ -55,20 +55,16 @@ impl Importer {
         if !queue.transmission {
             queue.trigger = self.trigger(&mut object);
         }
-        let is_open = object.text("PUT") != "DISABLED";
-        let note = if is_open {
-            "advertise: all linked brokers with use_advertised reach it by its name, whatever their cluster was. \
-             Of several instances, each broker sends to one. Its persistence and priority hold once a message has arrived"
-        } else {
-            "not advertised, because PUT is disabled: set advertise = true when you open the queue"
-        };
+        let note = "advertise: all linked brokers with use_advertised reach it by its name, whatever their cluster was. \
+                    Of several instances, each broker sends to one. Its persistence and priority hold once a message has arrived";
         for keyword in if queue.transmission { &[][..] } else { &["CLUSTER", "CLUSNL"] } {
-            queue.advertise |= self.value(&mut object, keyword, Fate::Changed, note).is_some() && is_open;
+            queue.advertise |= self.value(&mut object, keyword, Fate::Changed, note).is_some();
         }
+        queue.paused = !queue.transmission && object.text("GET") == "DISABLED";
         if self.define(Head::Queue, &object, &queue, &description) {
             self.subject(&object, Fate::Taken, "[[queue]]");
-            if !queue.transmission {
-                self.switches(&mut object);
+            if queue.paused {
+                self.deny_get(&mut object);
             }
         }
         if queue.transmission {
@@ -79,26 +75,20 @@ impl Importer {
         }
     }
 
-    /// A queue on which `PUT` or `GET` is disabled stays closed.
-    fn switches(&mut self, object: &mut Object) {
-        for (keyword, deny) in [("PUT", vec![Right::Send]), ("GET", vec![Right::Receive, Right::Browse])] {
-            if object.text(keyword) != "DISABLED" {
-                continue;
-            }
-            let (who, queue) = ("anyone".to_owned(), object.name.clone());
-            let note = if keyword == "PUT" {
-                self.users.has_put_disabled_queue = true;
-                "an [[authority]] that denies it, also to neighbours and for queues of this name at other brokers; \
-                 that binds no administrator, and nobody where there are no logins"
-            } else {
-                "an [[authority]] that denies it; that binds no administrator, and nobody where there are no logins"
-            };
-            match self.out.authority(&AuthoritySettings { who, queue, deny, ..AuthoritySettings::default() })
-            {
-                Ok(()) => self.value(object, keyword, Fate::Changed, note),
-                Err(why) => self.value(object, keyword, Fate::Missing, &why),
-            };
-        }
+    /// `GET(DISABLED)` also refuses consumers and browsers, which a pause alone does not.
+    fn deny_get(&mut self, object: &mut Object) {
+        let entry = AuthoritySettings {
+            who: "anyone".to_owned(),
+            queue: object.name.clone(),
+            deny: vec![Right::Receive, Right::Browse],
+            ..AuthoritySettings::default()
+        };
+        let note =
+            "paused, and an [[authority]] that denies receive and browse: remove both to enable the queue";
+        match self.out.authority(&entry) {
+            Ok(()) => self.value(object, "GET", Fate::Changed, note),
+            Err(why) => self.value(object, "GET", Fate::Missing, &why),
+        };
     }
 
     /// The settings of a queue, and its description.
@@ -108,6 +98,14 @@ impl Importer {
         let description = self.description(object);
         let usage = if queue.transmission { "transmission" } else { "" };
         self.value(object, "USAGE", Fate::Taken, usage);
+        if object.text("PUT") == "DISABLED" {
+            queue.put = false;
+            self.value(object, "PUT", Fate::Taken, "put");
+        }
+        if object.text("MAXDEPTH").parse() == Ok(0_u32) {
+            queue.put = false;
+            self.value(object, "MAXDEPTH", Fate::Changed, "put = false, because capacity = 0 means no limit");
+        }
         queue.capacity = self.number(object, "MAXDEPTH", 1..=999_999_999, "capacity").unwrap_or(DEPTH);
         let size =
             self.number(object, "MAXMSGL", 1..=1_u64 << 30, "max_message_size").unwrap_or(MESSAGE_SIZE);
@@ -178,19 +176,25 @@ impl Importer {
         let queue = self.value(&mut object, "RNAME", Fate::Taken, "queue").unwrap_or_default();
         let broker = self.value(&mut object, "RQMNAME", Fate::Taken, "broker").unwrap_or_default();
         let xmitq = self.value(&mut object, "XMITQ", Fate::Taken, "xmitq").unwrap_or_default();
-        let (is_defined, note) = if queue.is_empty() {
+        let is_closed = object.text("PUT") == "DISABLED";
+        let (is_defined, note) = if queue.is_empty() && is_closed {
+            let why = "a [[broker_alias]] can't be disabled: define it when you enable it";
+            return self.whole(object, Fate::Missing, why);
+        } else if queue.is_empty() {
             let alias = BrokerAliasSettings { broker, xmitq };
             (
                 self.define(Head::BrokerAlias, &object, &alias, &description),
                 "[[broker_alias]], as RNAME is blank",
             )
         } else {
-            let remote = RemoteSettings { queue, broker, xmitq, reply_only: false };
+            if is_closed {
+                self.value(&mut object, "PUT", Fate::Taken, "reply_only");
+            }
+            let remote = RemoteSettings { queue, broker, xmitq, reply_only: is_closed };
             (self.define(Head::Remote, &object, &remote, &description), "[[remote]]")
         };
         if is_defined {
             self.subject(&object, Fate::Taken, note);
-            self.switches(&mut object);
         }
         self.rest(object, keywords::QUEUE);
     }
@@ -209,10 +213,8 @@ impl Importer {
         }
         self.value(&mut object, "TARGET", Fate::Taken, "target");
         self.value(&mut object, "TARGTYPE", Fate::Taken, "kind");
-        for (keyword, switch) in [("PUT", &mut alias.put), ("GET", &mut alias.get)] {
-            *switch = object.text(keyword) != "DISABLED"
-                && !self.disabled.contains(&(keyword, alias.target.clone()));
-        }
+        alias.put = object.text("PUT") != "DISABLED";
+        alias.get = object.text("GET") != "DISABLED" && !self.get_disabled.contains(&alias.target);
         self.value(&mut object, "PUT", Fate::Taken, "put");
         self.value(&mut object, "GET", Fate::Taken, "get");
         alias.default_priority = self.number(&mut object, "DEFPRTY", 0..=9, "default_priority");

@@ -135,11 +135,6 @@ impl Importer {
         let is_queue = matches!(self.queues.get(queue), Some(&("QLOCAL" | "QREMOTE" | "QALIAS")));
         if queue.is_empty() || (is_here && !is_queue) {
             return Err("its destination is no queue of this script".to_owned());
-        } else if is_here && self.disabled.contains(&("PUT", queue.to_owned())) {
-            return Err(
-                "its destination has PUT(DISABLED): define the [[subscription]] when you enable the queue"
-                    .to_owned(),
-            );
         } else if is_here && self.topic_aliases.contains(queue) {
             return Err(
                 "its destination is the alias of a topic, and a subscription fills a queue".to_owned()

@@ -5,7 +5,7 @@
 
 use super::Importer;
 use super::addresses::{Claim, Source};
-use super::manager::{ADMINISTRATOR, USER};
+use super::manager::USER;
 use super::objects::Object;
 use crate::Fate;
 use crate::account::Subject;
@@ -50,8 +50,6 @@ struct CertificateLogin<'c> {
 pub(super) enum LinkLogin {
     /// [`USER`], an administrator.
     Administrator,
-    /// [`USER`], with authority entries.
-    Restricted,
     /// `link-NAME`.
     PerIdentity,
 }
@@ -62,8 +60,6 @@ pub(super) struct Users {
     pub(super) channels: Vec<Inbound>,
     /// `ADOPTCTX(YES)`: a user who logs in keeps that identity in spite of the channel's `MCAUSER`.
     pub(super) adopts_login: bool,
-    /// A local queue has `PUT(DISABLED)`. Its denial binds no administrator, so no neighbour may be one.
-    pub(super) has_put_disabled_queue: bool,
     /// The identity of each user that was written; blank if it has none.
     identities: BTreeMap<String, String>,
 }
@@ -101,7 +97,6 @@ fn is_usable(name: &str) -> bool {
         && !name.starts_with("link-")
         && !name.eq_ignore_ascii_case("nobody")
         && name != USER
-        && name != ADMINISTRATOR
 }
 
 impl Importer {
@@ -288,35 +283,19 @@ impl Importer {
     /// Writes a user for each identity of the channels from other queue managers, unless all of them are privileged.
     pub(super) fn link_users(&mut self) -> LinkLogin {
         let identities = self.link_identities();
-        if self.users.channels.iter().all(|channel| channel.is_for_clients) {
+        if self.users.channels.iter().all(|channel| channel.is_for_clients)
+            || identities.keys().eq([PRIVILEGED])
+        {
             return LinkLogin::Administrator;
-        }
-        if identities.keys().eq([PRIVILEGED]) {
-            if !self.users.has_put_disabled_queue {
-                return LinkLogin::Administrator;
-            }
-            self.grant_messaging(USER);
-            return LinkLogin::Restricted;
         }
         for (identity, delivers) in identities.iter().filter(|(identity, _)| is_usable(identity)) {
             let name = format!("link-{identity}");
-            let is_privileged = identity == PRIVILEGED && *delivers;
-            let is_admin = is_privileged && !self.users.has_put_disabled_queue;
+            let is_admin = identity == PRIVILEGED && *delivers;
             let user = self.password_user(&name, identity);
             user.set("link", true).set("brokers", vec!["*"]);
             user.set("groups", if is_admin { vec!["admin"] } else { Vec::new() });
-            if is_privileged && !is_admin {
-                self.grant_messaging(&name);
-            }
         }
         LinkLogin::PerIdentity
-    }
-
-    /// Allows a link user to send and receive everywhere. Unlike the group `admin`, this yields to the denials of single queues.
-    fn grant_messaging(&mut self, user: &str) {
-        let name = format!("imported-{}", self.out.count(Head::Authority) + 1);
-        let entry = self.out.add(Head::Authority).set("name", name).set("who", format!("user:{user}"));
-        entry.set("allow", vec!["send", "receive"]);
     }
 
     fn password_user(&mut self, name: &str, identity: &str) -> &mut Table {

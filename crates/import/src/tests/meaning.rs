@@ -390,7 +390,11 @@ fn what_a_queue_manager_had_closed_stays_closed() {
     expect(&script(clients), &["+1414\"\ntls = true"]);
     expect(&script(&format!("{clients}DEF CHL(B) CHLTYPE(RCVR)")), &["-tls", "!SSLCIPH"]);
     expect(&script("DEF CHL(B) CHLTYPE(RCVR)\nSTOP CHANNEL(B)"), &["+enabled = false"]);
-    expect(&script("DEF QL(A) PUT(DISABLED)"), &["+deny = [\"send\"]", "!PUT(DISABLED)"]);
+    expect(&script("DEF QL(A) PUT(DISABLED)"), &["+put = false", "-deny"]);
+    expect(&script("DEF QL(A) MAXDEPTH(0)"), &["+put = false", "!MAXDEPTH"]);
+    expect(&script("DEF QL(A) GET(DISABLED)"), &["+paused = true", "+deny = [\"receive\", \"browse\"]"]);
+    expect(&script("DEF QR(A) RNAME(Q) RQMNAME(B) PUT(DISABLED)"), &["+reply_only = true", "-deny"]);
+    expect(&script("DEF QR(A) RQMNAME(B) PUT(DISABLED)"), &["-[[broker_alias]]", "!can't be disabled"]);
     expect(&script("ALTER TOPIC(SYSTEM.BASE.TOPIC) PUB(DISABLED)"), &["+publish = \"disabled\""]);
     proves("IMP-9");
 }
@@ -506,9 +510,9 @@ fn a_composite_queue_without_a_forward_refuses_senders() {
 }
 
 #[test]
-fn a_cluster_queue_that_takes_no_messages_is_not_advertised() {
+fn a_disabled_cluster_queue_needs_only_put_to_be_enabled() {
     let imported = script("DEF QL(ORDERS) CLUSTER(SHOP) PUT(DISABLED)");
-    expect(&imported, &["-\nadvertise = true", "!ORDERS|not advertised"]);
+    expect(&imported, &["+\nadvertise = true", "+put = false"]);
 }
 
 #[test]

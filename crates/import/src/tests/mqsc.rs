@@ -94,13 +94,8 @@ address = "127.0.0.1:8161"
 [[user]]
 name = "postroad"
 password_file = "secrets/postroad"
-groups = []
 link = true
 brokers = ["*"]
-
-[[user]]
-name = "postroad-admin"
-password_file = "secrets/postroad-admin"
 
 [[queue]]
 name = "Jobs"
@@ -112,6 +107,7 @@ expiry_max = "1m"
 max_delivery_attempts = 3
 max_message_size = "4KiB"
 max_priority = 0
+put = false
 type = "persistent"
 
 [[queue]]
@@ -160,18 +156,7 @@ xmitq = ["QM3"]
 name = "EU"
 selector = "size > 3"
 to = "Jobs.failed"
-topic = "/orders/eu"
-
-[[authority]]
-name = "imported-1"
-deny = ["send"]
-queue = "Jobs"
-who = "anyone"
-
-[[authority]]
-name = "imported-2"
-who = "user:postroad"
-allow = ["send", "receive"]"##;
+topic = "/orders/eu""##;
 
 #[test]
 fn a_queue_manager_is_imported_with_everything_in_it() {

@@ -181,25 +181,15 @@ fn a_server_channel_creates_no_administrator() {
 }
 
 #[test]
-fn no_neighbour_is_an_administrator_beside_a_put_disabled_queue() {
-    let script = "DEFINE QLOCAL(Q) PUT(DISABLED)\nDEFINE CHANNEL(A) CHLTYPE(RCVR)\n";
-    let expected =
-        ["postroad-admin by password in admin", "deny send Q anyone", "allow send, receive user:postroad"];
-    assert_eq!(access(script), expected);
-    let config = checked(&mqsc(script, &options()).unwrap());
-    assert!(config.users.iter().all(|user| user.link == user.groups.is_empty()));
-
-    let mixed = format!("{script}DEFINE CHANNEL(B) CHLTYPE(RCVR) MCAUSER('nobody')");
-    assert_eq!(
-        access(&mixed),
-        ["link-mqm by password", "deny send Q anyone", "allow send, receive user:link-mqm"]
-    );
+fn a_put_disabled_queue_changes_no_user() {
+    let channel = "DEFINE CHANNEL(A) CHLTYPE(RCVR)\n";
+    assert_eq!(access(&format!("DEFINE QLOCAL(Q) PUT(DISABLED)\n{channel}")), access(channel));
 }
 
 #[test]
-fn no_subscription_fills_a_put_disabled_queue() {
+fn a_subscription_to_a_put_disabled_queue_is_kept() {
     let script = "DEFINE QLOCAL(Q)\nDEFINE SUB(S) TOPICSTR('news') DEST(Q)\nALTER QLOCAL(Q) PUT(DISABLED)";
     let imported = mqsc(script, &options()).unwrap();
-    assert!(!tables(&imported).contains("[[subscription]]"));
-    assert!(entries(&imported, Fate::Missing).concat().contains("its destination has PUT(DISABLED)"));
+    assert!(tables(&imported).contains("[[subscription]]"));
+    assert!(tables(&imported).contains("put = false"));
 }

@@ -57,6 +57,10 @@ pub struct QueueSettings {
     pub transmission: bool,
     /// Whether its messages are commands of queued programs, which the broker carries out. Clients do not consume from it.
     pub stream: bool,
+    /// Whether the queue accepts new messages. If false, producers get PUT_INHIBITED, and consumers can still empty it.
+    #[serde(skip_serializing_if = "super::store::is_true")]
+    #[schemars(extend("default" = true))]
+    pub put: bool,
     /// Whether consumers get no messages for now. Producers go on.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     #[schemars(extend("default" = false))]
@@ -134,6 +138,7 @@ impl Default for QueueSettings {
             no_expiry: false,
             transmission: false,
             stream: false,
+            put: true,
             paused: false,
             advertise: false,
             exclusive: false,
@@ -159,12 +164,13 @@ impl Default for QueueSettings {
 
 impl QueueSettings {
     /// The settings that cluster members below level 3 do not know, for a refusal.
-    pub const OF_LEVEL_3: &str = "the settings 'max_bytes', 'block_when_full', 'count_released', 'default_prefetch', 'retry_rejected' and 'discard_non_persistent'";
+    pub const OF_LEVEL_3: &str = "the settings 'put', 'max_bytes', 'block_when_full', 'count_released', 'default_prefetch', 'retry_rejected' and 'discard_non_persistent'";
 
     /// Whether one of those is used.
     #[must_use]
     pub const fn need_level_3(&self) -> bool {
-        self.max_bytes > 0
+        !self.put
+            || self.max_bytes > 0
             || self.block_when_full
             || self.count_released
             || self.default_prefetch.is_some()

@@ -88,3 +88,8 @@ impl Default for DedupeSettings {
 pub(super) const fn is_zero(limit: &u64) -> bool {
     *limit == 0
 }
+
+#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
+pub(super) const fn is_true(value: &bool) -> bool {
+    *value
+}

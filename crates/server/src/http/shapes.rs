@@ -28,7 +28,8 @@ pub(super) fn store(view: &StoreView) -> Value {
     };
     settings.remove("first_event_id");
     if let SettingsView::Queue(queue) = &view.settings {
-        // The journal holds it only while it is true.
+        // The journal omits these while they have their defaults.
+        settings.insert("put".to_owned(), queue.put.into());
         settings.insert("paused".to_owned(), queue.paused.into());
         settings.insert("block_when_full".to_owned(), queue.block_when_full.into());
         settings.insert("count_released".to_owned(), queue.count_released.into());

@@ -161,6 +161,10 @@ fn wanted(broker: &Broker, key: StoreKey) -> Option<Wanted> {
         return None;
     }
     let queue = broker.storage.state.store(key).and_then(Store::queue)?;
+    if queue.settings.paused || !queue.settings.put {
+        // Its consumers would not get the messages, while those of other brokers may be idle.
+        return None;
+    }
     let consumers: Vec<_> =
         queue.rings.all().filter_map(|consumer| broker.clients.consumers.get(consumer)).collect();
     let count = u32::try_from(consumers.len()).unwrap_or(u32::MAX);
