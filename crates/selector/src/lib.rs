@@ -67,6 +67,7 @@
 //! # Ok::<(), postroad_selector::SyntaxError>(())
 //! ```
 
+mod equality;
 mod error;
 mod identifier;
 mod index;
@@ -81,6 +82,7 @@ mod tests;
 mod tree;
 mod value;
 
+pub use equality::{Equality, value_hashes};
 pub use error::SyntaxError;
 pub use index::SelectorIndex;
 pub use parser::MAX_NESTING;

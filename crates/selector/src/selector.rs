@@ -6,6 +6,7 @@ use std::hash::{Hash, Hasher};
 use std::sync::atomic::{self, AtomicU64};
 use std::sync::{Arc, OnceLock};
 
+use crate::equality::Equality;
 use crate::error::SyntaxError;
 use crate::lexer::{Lexer, Token};
 use crate::parser;
@@ -68,6 +69,7 @@ struct Entry {
     position: usize,
     /// Whether every message that the index finds under this conjunct fulfils it.
     exact: bool,
+    equality: Equality,
 }
 
 /// Where an index files a selector: the identifier, and what it must be equal to.
@@ -197,6 +199,12 @@ impl Selector {
         conjunction(&self.compiled.conjuncts, properties)
     }
 
+    /// An equality that every matching message meets, if the selector has one.
+    #[must_use]
+    pub fn equality(&self) -> Option<&Equality> {
+        self.compiled.entry.as_ref().map(|entry| &entry.equality)
+    }
+
     /// Where an index can file this selector so that only messages that fulfil the key, or nearly do, find it.
     pub(crate) fn key(&self) -> Option<Key<'_>> {
         key_of(self.compiled.conjuncts.get(self.compiled.entry.as_ref()?.position)?)
@@ -222,17 +230,21 @@ pub(crate) fn number_key(value: Value<'_>) -> Option<u64> {
     Some((number + 0.0).to_bits())
 }
 
-/// Chooses the conjunct to file a selector under: texts tell messages apart best, booleans least.
+/// Chooses the conjunct to file a selector under: ids tell messages apart best, then other texts, and booleans least.
 fn entry(conjuncts: &[Condition]) -> Option<Entry> {
     let ranked = conjuncts.iter().enumerate().filter_map(|(position, condition)| {
-        let (rank, exact) = match key_of(condition)? {
-            Key::Texts(..) | Key::Text(..) => (0, true),
-            Key::Number(..) => (1, is_exact(condition)),
-            Key::Bool(..) => (2, true),
+        let key = key_of(condition)?;
+        let (rank, exact) = match key {
+            Key::Texts(name, _) | Key::Text(name, _) => {
+                (u8::from(!matches!(name, "JMSCorrelationID" | "JMSMessageID")), true)
+            }
+            Key::Number(..) => (2, is_exact(condition)),
+            Key::Bool(..) => (3, true),
         };
-        Some((rank, Entry { position, exact }))
+        Some((rank, position, exact, key))
     });
-    ranked.min_by_key(|(rank, _)| *rank).map(|(_, entry)| entry)
+    let (_, position, exact, key) = ranked.min_by_key(|(rank, ..)| *rank)?;
+    Some(Entry { position, exact, equality: Equality::of(&key) })
 }
 
 /// Whether every value with the same key as this equality's constant is equal to it.

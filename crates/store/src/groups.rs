@@ -65,7 +65,7 @@ pub struct Groups<C> {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct GroupChange {
     begins: bool,
-    ends: bool,
+    freed: Option<u16>,
 }
 
 impl GroupChange {
@@ -76,11 +76,11 @@ impl GroupChange {
         self.begins
     }
 
-    /// Whether the group has ended and freed its bucket, so that any consumer may take its remaining messages.
+    /// The bucket that is free because the group has ended, so that any consumer may take its remaining messages.
     #[inline]
     #[must_use]
-    pub const fn ends(self) -> bool {
-        self.ends
+    pub const fn freed(self) -> Option<u16> {
+        self.freed
     }
 }
 
@@ -138,7 +138,7 @@ impl<C: Copy + Eq> Groups<C> {
         }
         let begins = self.begin(group, id);
         let ends = message.group_sequence() == Some(LAST) && self.end(group);
-        GroupChange { begins, ends }
+        GroupChange { begins, freed: ends.then_some(group.bucket) }
     }
 
     /// Remembers the message with which a group's consumer began; whether it is this one. One that came back is still the
@@ -172,18 +172,19 @@ impl<C: Copy + Eq> Groups<C> {
         self.begun.range(Group::all_in(bucket)).map(|(group, _)| *group)
     }
 
-    /// A consumer left: its groups are free. Whether it had any.
-    pub fn leave(&mut self, consumer: C) -> bool {
+    /// A consumer left: its groups are free. Returns their buckets.
+    pub fn leave(&mut self, consumer: C) -> Vec<u16> {
         let owns = |(_, owner): &(u16, &mut Option<C>)| **owner == Some(consumer);
-        let before = self.owned;
+        let mut freed = Vec::new();
         for (bucket, owner) in (0..).zip(&mut self.owners).filter(owns) {
             *owner = None;
             self.owned -= 1;
+            freed.push(bucket);
             self.begun.extract_if(Group::all_in(bucket), |_, _| true).for_each(drop);
         }
         debug_assert_eq!(self.owned, self.buckets().count());
         debug_assert!(self.begun.keys().all(|group| self.owners[usize::from(group.bucket)].is_some()));
-        self.owned < before
+        freed
     }
 }
 
@@ -236,7 +237,9 @@ mod tests {
                 let owner = model.iter().find(|open| open.1 == bucket).map(|open| open.2);
                 prop_assert_eq!(groups.owner(&message), owner);
                 if kind == 0 {
-                    prop_assert_eq!(groups.leave(consumer), model.iter().any(|open| open.2 == consumer));
+                    let owned = model.iter().filter(|open| open.2 == consumer).filter_map(|open| open.1);
+                    let owned: std::collections::BTreeSet<u16> = owned.collect();
+                    prop_assert_eq!(groups.leave(consumer), Vec::from_iter(owned));
                     model.retain(|open| open.2 != consumer);
                     continue;
                 }
@@ -247,7 +250,7 @@ mod tests {
                     if !is_last {
                         model.push((group, bucket, consumer));
                     }
-                    expected.ends = model.iter().all(|open| open.1 != bucket);
+                    expected.freed = bucket.filter(|_| model.iter().all(|open| open.1 != bucket));
                 }
                 prop_assert_eq!(groups.give(id, &message, consumer), expected);
                 prop_assert_eq!(groups.begun(), model.len());

@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 const BLOCK: u64 = 512;
 
 /// A set of ids: mostly few blocks, those in between mostly full.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct IdSet {
     /// Blocks that are not empty, ascending by number.
     blocks: VecDeque<(u64, [u64; 8])>,

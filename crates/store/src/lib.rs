@@ -5,6 +5,7 @@
 //! | [`bodies`] | Message bodies, reference-counted, in memory or in the journal. `bodies/cache.rs` has the eviction policy |
 //! | [`event_log`] | The events of one queue or channel, by id, in pages that are packed while they are unused |
 //! | [`ready`], [`groups`] | The delivery order of a queue, and the assignment of message groups to consumers |
+//! | [`cursor`], [`values`] | The position of a consumer that skips messages, and the index by which a selector skips them unread |
 //! | [`origins`], [`message_ids`] | Duplicate detection by origin, and by the publisher's message-id |
 //! | [`copies`], [`keys`], [`lifetimes`] | Indexes of events by origin, by publish key and by expiry time |
 //! | [`id_set`], [`ranges`] | Compact sets of event ids |
@@ -17,6 +18,7 @@
 
 pub mod bodies;
 pub mod copies;
+pub mod cursor;
 pub mod event_log;
 pub mod groups;
 pub mod id_set;
@@ -29,6 +31,7 @@ pub mod ranges;
 pub mod ready;
 #[cfg(test)]
 mod testing;
+pub mod values;
 
 pub use pages::Growth;
 

@@ -51,6 +51,22 @@ impl RangeSet {
         self.ranges.range(..=id).next_back().filter(|&(_, &end)| end >= id).map(|(_, &end)| end)
     }
 
+    /// The range that holds `id`, if one does.
+    #[must_use]
+    pub fn range_around(&self, id: EventId) -> Option<IdRange> {
+        self.ranges
+            .range(..=id)
+            .next_back()
+            .map(|(&first, &last)| (first, last))
+            .filter(|&(_, last)| last >= id)
+    }
+
+    /// The number of its ranges.
+    #[must_use]
+    pub fn ranges(&self) -> usize {
+        self.ranges.len()
+    }
+
     /// Whether any id from `first` to `last` is in the set.
     #[must_use]
     pub fn touches(&self, first: EventId, last: EventId) -> bool {

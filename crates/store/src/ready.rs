@@ -7,7 +7,7 @@ use postroad_model::id::EventId;
 pub const PRIORITIES: usize = 10;
 
 /// The deliverable ids of a queue, by priority.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Ready {
     levels: [IdSet; PRIORITIES],
     /// The levels at which something is deliverable, a bit each: mostly it is one.
@@ -49,6 +49,20 @@ impl Ready {
         }
         debug_assert_eq!(self.len == 0, self.used == 0, "the count and the levels disagree");
         was_there
+    }
+
+    /// Whether an id is deliverable.
+    #[must_use]
+    #[inline]
+    pub fn contains(&self, priority: u8, id: EventId) -> bool {
+        self.levels[level(priority)].contains(id)
+    }
+
+    /// The lowest deliverable id of one priority that is not below `from`.
+    #[must_use]
+    #[inline]
+    pub fn next(&self, priority: u8, from: EventId) -> Option<EventId> {
+        self.levels[level(priority)].next(from)
     }
 
     /// The next deliverable message: highest priority first, then lowest id.

@@ -6,6 +6,7 @@
 use crate::admin::{ObjectView, Response};
 use crate::broker::Broker;
 use crate::channel::reader::{Position, Reader};
+use crate::message::read_ahead::Course;
 use crate::scheduler::Task;
 use crate::state::State;
 use postroad_model::id::{EventId, ObjectKey};
@@ -166,7 +167,8 @@ impl Broker {
             }
             let selective = self.storage.state.readers.get(reader).is_some_and(Reader::is_selective);
             let page_end = page * PAGE + (PAGE - 1);
-            if selective && !self.load_or_wait_up_to(store, id, page_end, Task::BacklogCount(number)) {
+            let course = |_: &Self| Course { last: page_end, equality: None };
+            if selective && !self.load_along(store, id, Task::BacklogCount(number), course) {
                 return Progress::Reading;
             }
             *looks = if self.storage.state.turn.have_looked_enough() { 0 } else { *looks - 1 };

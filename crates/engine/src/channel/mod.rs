@@ -594,6 +594,13 @@ impl State {
                 None => Next::End,
             };
         };
+        let store = &self.stores[reader.store];
+        let candidate = self.next_candidate(store, reader.equality(), id);
+        if candidate > id {
+            let position = Position::Behind(candidate.min(store.expect_channel().offered + 1));
+            self.readers[key].position = position;
+            return Next::Looked;
+        }
         if reader.filter_of(id).is_some() && self.is_unread(reader.store, id) {
             return Next::Unread(id);
         }
@@ -606,6 +613,9 @@ impl State {
             && !reader.pending().contains_key(&id)
             && (!reader.is_selective() || self.reader_matches(key, id))
             && !self.is_own(key, id);
+        if !wanted {
+            self.index_skipped(store, reader.equality(), id);
+        }
         let position = Position::Behind(if wanted { id } else { id + 1 });
         if let Some(reader) = self.readers.get_mut(key) {
             reader.position = position;

@@ -14,7 +14,7 @@ use crate::message::outcome_annotations::OutcomeAnnotations;
 use postroad_model::id::{EventId, JoinKey, ObjectKey, StoreKey};
 use postroad_model::refusal::Code;
 use postroad_record::IdRange;
-use postroad_selector::Selector;
+use postroad_selector::{Equality, Selector};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
@@ -210,6 +210,11 @@ impl Reader {
     pub(crate) fn filter_of(&self, id: EventId) -> Option<&Selector> {
         let earlier = self.earlier.iter().find(|(up_to, _)| id <= *up_to);
         earlier.map_or(&self.filter, |(_, filter)| filter).as_ref()
+    }
+
+    /// The condition by which an index of its channel can skip events. Topic filters have an index of their own.
+    pub(crate) fn equality(&self) -> Option<&Equality> {
+        self.filter.as_ref().filter(|_| self.earlier.is_empty() && self.topics.is_none())?.equality()
     }
 
     /// Whether some events may not match.

@@ -583,6 +583,9 @@ impl Broker {
             let turn = state.rings.attach(key, priority);
             if let Some(consumer) = self.clients.consumers.get_mut(key) {
                 consumer.turn = Some(turn);
+                if consumer.equality().is_some() {
+                    state.rings.index_selectors(turn);
+                }
                 let state = &self.storage.state;
                 consumer.since = state.links.agreements.time_of_attach(&state.stores[queue].name, now);
             }

@@ -8,11 +8,11 @@ use crate::client::withheld::Withheld;
 use crate::command::{ConnId, LinkNo};
 use crate::effect::Step;
 use crate::link::routing::detour::Detour;
-use crate::queue::ready::PRIORITIES;
 use crate::queue::rings::Turn;
 use postroad_model::definition::Right;
 use postroad_model::id::{EventId, FlowKey, StoreKey};
-use postroad_selector::Selector;
+use postroad_selector::{Equality, Selector};
+use postroad_store::cursor::Cursor;
 use std::collections::VecDeque;
 
 /// The place from which a consumer takes.
@@ -97,8 +97,8 @@ pub(crate) struct Consumer {
     pub reported: bool,
     /// Its connection was lost, and its program was at work on this event of a transaction.
     pub lost_at: Option<EventId>,
-    /// With a filter: at each priority the ready ids up to here do not match.
-    pub scanned: [EventId; PRIORITIES],
+    /// The messages of its queue that it has skipped.
+    pub cursor: Cursor,
 }
 
 impl Consumer {
@@ -136,7 +136,7 @@ impl Consumer {
             shows_event_id: false,
             reported: false,
             lost_at: None,
-            scanned: [0; PRIORITIES],
+            cursor: Cursor::default(),
         }
     }
 
@@ -207,11 +207,10 @@ impl Consumer {
         !self.is_selective() && self.part.is_none()
     }
 
-    /// A message came back: it may match after all, or be lower than what was looked at.
-    pub(crate) fn look_again(&mut self, level: u8, id: EventId) {
-        if let Some(scanned) = self.scanned.get_mut(usize::from(level)) {
-            *scanned = (*scanned).min(id - 1);
-        }
+    /// The condition of its filter by which an index can skip messages.
+    #[must_use]
+    pub(crate) fn equality(&self) -> Option<&Equality> {
+        self.filter.as_ref()?.equality()
     }
 
     /// Uses one credit, and gives the dense number of the delivery on its link.

@@ -112,7 +112,7 @@ pub(crate) fn from_queue(broker: &mut Broker, key: StoreKey, most: usize) -> usi
     let (made, Some((turn, last))) = (run.made, served) else { return 0 };
     let ids = made.deliveries.iter().map(|&(_, id)| id);
     broker.storage.hand_out(key, level, ids, Some(turn));
-    broker.read_on(key, last, EventId::MAX, Task::Dispatch(key));
+    broker.read_on(key, last, Task::Dispatch(key));
     made.finish(broker, key);
     if !finished.is_empty() {
         broker.take_out(key, &finished, Removal::Consumed);
@@ -156,7 +156,7 @@ pub(crate) fn to_reader(broker: &mut Broker, key: ReaderKey, most: usize) -> usi
     reader.position = Position::Behind(last + 1);
     made.deliveries.iter().for_each(|&(tag, id)| reader.set_pending(id, Pending::Delivered(tag)));
     broker.storage.state.note_read(from, made.redelivered);
-    broker.read_on(channel, last, EventId::MAX, Task::Feed(key));
+    broker.read_on(channel, last, Task::Feed(key));
     made.finish(broker, channel);
     if broker.clients.consumers[consumer].presettled {
         Reporter::new(broker).read(key, &made.deliveries);

@@ -221,10 +221,10 @@ impl Broker {
         }
         match consumer.source {
             Source::Queue => {
-                let mut had_groups = false;
+                let mut freed = Vec::new();
                 if let Some(queue) = self.storage.state.store_mut(consumer.store).and_then(|s| s.queue_mut())
                 {
-                    had_groups = queue.groups.leave(key);
+                    freed = queue.groups.leave(key);
                     queue.draining.remove(&key);
                     queue.routes.detach(key);
                     if let Some(turn) = consumer.turn {
@@ -234,8 +234,12 @@ impl Broker {
                         (queue.assembled, queue.assembling_since) = (false, None);
                     }
                 }
-                if had_groups {
-                    self.look_again_everywhere(consumer.store);
+                if !freed.is_empty() {
+                    // Routes skip the messages of a group for as long as any consumer here wants them.
+                    self.restart_routes(consumer.store);
+                }
+                for bucket in freed {
+                    self.storage.state.offer_bucket_again(consumer.store, bucket);
                 }
                 demand::note_demand(&mut self.storage, consumer.store);
                 self.storage.left_backlog(consumer.store);

@@ -167,10 +167,7 @@ fn free_given(state: &mut State, queue: StoreKey, event: EventId) -> u64 {
     if let Some(queue) = store.queue_mut() {
         let level = queue.level(priority);
         queue.ready.insert(level, event);
-        if queue.passed_over {
-            let lowest = queue.returned.entry(level).or_insert(event);
-            *lowest = event.min(*lowest);
-        }
+        queue.offer_again(level, event);
     }
     store.show_to_expiry(event)
 }

@@ -3,10 +3,13 @@
 
 use crate::admin::Request;
 use crate::broker::Broker;
+use crate::channel::reader::Reader;
+use crate::client::consumer::Consumer;
 use crate::command::Loaded;
 use crate::effect::{Effect, Step, Wanted};
 use crate::message::Reads;
 use crate::message::bodies::Sight;
+use crate::message::read_ahead::{Course, ReadAhead, max_window};
 use crate::scheduler::Task;
 use crate::state::State;
 use postroad_model::id::{BodyId, EventId, StoreKey};
@@ -14,14 +17,6 @@ use postroad_model::message::Message;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
 
-/// Messages of one store that are asked for together at most: what is read next is most likely what lies behind. A reading
-/// is answered in a later turn, so these are what a consumer of a backlog gets in a turn.
-const AHEAD: usize = 1_024;
-/// Bytes of them at most.
-const AHEAD_BYTES: u64 = 2 * 1024 * 1024;
-/// Pieces of work that are read ahead of at once: what is there for them together is half of the cache that a broker has
-/// by default. Where there are more, some can go on while others wait.
-const READINGS: usize = 4;
 /// Bytes that are under way at most; what else is wanted waits.
 const UNDER_WAY_BYTES: u64 = 8 * 1024 * 1024;
 /// Messages that one page of a browse waits for at most, and their bytes.
@@ -42,8 +37,7 @@ pub(crate) struct Loading {
     lacking: BTreeMap<Task, usize>,
     /// Messages that stay in memory until this work has had its turn.
     pins: BTreeMap<Task, Vec<BodyId>>,
-    /// Work that goes through a backlog, the latest last.
-    readings: Vec<Reading>,
+    pub(super) ahead: ReadAhead,
     /// Messages that an operator's request would have looked at, had they been in memory.
     pub(crate) missed: RefCell<Vec<BodyId>>,
     /// Requests that wait for messages, by the numbers of their answers.
@@ -54,66 +48,41 @@ pub(crate) struct Loading {
     pub(crate) retrying: bool,
 }
 
-impl Loading {
-    fn note_reading(&mut self, reading: Reading) {
-        self.readings.retain(|known| known.task != reading.task);
-        if self.readings.len() == READINGS {
-            self.readings.remove(0);
-        }
-        self.readings.push(reading);
-    }
-}
-
-/// How far messages were asked for ahead of a piece of work.
-#[derive(Debug)]
-struct Reading {
-    task: Task,
-    /// Where it began to ask the last time: when the work is here, the next ones are asked for.
-    from: EventId,
-    /// Up to here it asked, exclusive.
-    to: EventId,
-}
-
 impl Broker {
     /// Whether the message of an event can be looked at now. If not, it is asked for with what lies behind it, and `task`
     /// has its turn when it is there. A message that can't be had counts as there: it is in nobody's way.
     pub(crate) fn load_or_wait(&mut self, key: StoreKey, id: EventId, task: Task) -> bool {
-        self.load_or_wait_up_to(key, id, EventId::MAX, task)
+        self.load_along(key, id, task, |broker| {
+            let equality = match task {
+                Task::Feed(reader) => broker.storage.state.readers.get(reader).and_then(Reader::equality),
+                Task::Browse(browser) => broker.clients.consumers.get(browser).and_then(Consumer::equality),
+                _ => None,
+            };
+            Course { last: EventId::MAX, equality: equality.cloned() }
+        })
     }
 
-    /// As [`Self::load_or_wait`], for work that looks at no event behind `last`.
-    pub(crate) fn load_or_wait_up_to(
+    /// As [`Self::load_or_wait`], for work that says which events it will look at.
+    pub(crate) fn load_along(
         &mut self,
         key: StoreKey,
         id: EventId,
-        last: EventId,
         task: Task,
+        course: impl FnOnce(&Self) -> Course,
     ) -> bool {
         let Some(entry) = self.storage.state.store(key).and_then(|store| store.log.get(id)) else {
             return true;
         };
         let body = entry.event().body;
         if !self.storage.state.is_away(body) {
-            self.read_on(key, id, last, task);
+            self.read_on(key, id, task);
             return true;
         }
         if !self.storage.state.bodies.is_loading(body) {
-            self.ask_ahead(key, id, last, task);
+            self.read_from(key, id, course(self), task);
         }
         self.reads.wait_for(body, task);
         false
-    }
-
-    /// A piece of work is at an event that is in memory. If that was read for it, what lies behind is asked for before the
-    /// work is there, so that it need not stop for it.
-    pub(crate) fn read_on(&mut self, key: StoreKey, id: EventId, last: EventId, task: Task) {
-        let readings = &mut self.reads.loading.readings;
-        let came = |reading: &Reading| reading.task == task && reading.from <= id;
-        let Some(place) = readings.iter().position(came) else { return };
-        let Reading { to, .. } = readings.remove(place);
-        if id < to {
-            self.ask_ahead(key, to, last, task);
-        }
     }
 
     /// As [`Self::load_or_wait`], for a message that is known by its number alone.
@@ -124,29 +93,6 @@ impl Broker {
         self.reads.loading.asked.push_back(body);
         self.reads.wait_for(body, task);
         false
-    }
-
-    /// Asks for the messages of a store from an event on, as far as they are not in memory, and notes for whom.
-    fn ask_ahead(&mut self, key: StoreKey, id: EventId, last: EventId, task: Task) {
-        let store = &self.storage.state.stores[key];
-        let (mut at, mut bytes) = (id, 0);
-        for _ in 0..AHEAD {
-            let Some(entry) = store.log.first_from(at).filter(|entry| entry.event().id <= last) else {
-                break;
-            };
-            let body = entry.event().body;
-            if matches!(self.storage.state.bodies.sight(body), Sight::Away) {
-                bytes += self.storage.state.bodies.size(body);
-                if bytes > AHEAD_BYTES && entry.event().id != id {
-                    break;
-                }
-                self.reads.loading.asked.push_back(body);
-            }
-            at = entry.event().id + 1;
-        }
-        if bytes > 0 {
-            self.reads.loading.note_reading(Reading { task, from: id, to: at });
-        }
     }
 
     /// Sends out what was asked for, as far as not too much is under way already.
@@ -283,7 +229,7 @@ impl Reads {
         let mut bytes = 0;
         let fits = |body: &BodyId| {
             bytes += state.bodies.size(*body);
-            bytes <= AHEAD_BYTES
+            bytes <= max_window(state)
         };
         self.loading.asked.extend(bodies.filter(|body| state.is_away(*body)).take_while(fits));
     }

@@ -4,6 +4,7 @@
 pub(crate) mod compaction;
 pub(crate) mod loading;
 pub(crate) mod outcome_annotations;
+pub(crate) mod read_ahead;
 pub(crate) mod spill;
 
 pub(crate) use postroad_store::bodies;

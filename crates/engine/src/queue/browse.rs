@@ -47,6 +47,17 @@ impl Broker {
                     return false;
                 }
             };
+            let (state, consumer) = (&self.storage.state, &mut self.clients.consumers[key]);
+            if let Some(id) = found {
+                let candidate = state.next_candidate(&state.stores[store], consumer.equality(), id);
+                if candidate > id {
+                    consumer.source = Source::Browser { level, passed: candidate - 1, up_to };
+                    if state.turn.have_looked_enough() {
+                        break;
+                    }
+                    continue;
+                }
+            }
             if let Some(id) = found
                 && !self.load_or_wait(store, id, Task::Browse(key))
             {
@@ -69,6 +80,9 @@ impl Broker {
             }
             if let Some(id) = wanted {
                 self.send_to_browser(key, store, id);
+            } else if let Some(id) = found {
+                let state = &self.storage.state;
+                state.index_skipped(&state.stores[store], self.clients.consumers[key].equality(), id);
             }
             if self.storage.state.turn.have_looked_enough() {
                 break;

@@ -2,28 +2,25 @@
 
 use crate::broker::Broker;
 use crate::client::composite::turns;
-use crate::client::consumer::Consumer;
 use crate::client::deliver::DeliveredFrom;
 use crate::client::run;
-use crate::collections::slots::Slots;
 use crate::command::ConsumerKey;
 use crate::hooks;
-use crate::message::bodies::{Bodies, Sight};
+use crate::message::bodies::Sight;
+use crate::message::read_ahead::Course;
 use crate::queue::Queue;
-use crate::queue::groups::{GroupChange, Groups};
+use crate::queue::groups::GroupChange;
 use crate::queue::rings::Turn;
-use crate::scheduler::budget::TurnBudget;
+use crate::queue::search::{Search, Unread, wants};
 use crate::scheduler::{Task, Work};
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
 use crate::store::event_log::Entry;
 use crate::store::sent_marks::BLOCK;
-use crate::view::View;
 use postroad_model::id::{EventId, StoreKey};
 use postroad_model::refusal::Code;
 use postroad_record::Removal;
-use std::cmp::Reverse;
 
 /// Deliveries that one task of dispatch makes at most before others have a turn.
 const DELIVERIES_PER_TASK: usize = 256;
@@ -61,7 +58,7 @@ pub(crate) enum Found {
     /// A message and its consumer.
     Choice(Choice),
     /// A selective consumer must be asked about this message, which is not in memory.
-    Unread(EventId),
+    Unread(Unread),
     /// Nothing, or not yet.
     Nothing,
 }
@@ -95,6 +92,9 @@ impl Broker {
             if std::mem::replace(&mut queue.behind, behind) && !behind {
                 self.storage.work.schedule(Task::Release(key));
             }
+            if queue.ready.is_empty() {
+                queue.returns.release();
+            }
             // A neighbour that has messages under way takes the next ones when these are confirmed.
             let is_flowing = is_transmission && queue.delivered > 0;
             // Producers that are slowed down keep the backlog at about `MUCH_WAITS`, now below and now above.
@@ -111,7 +111,6 @@ impl Broker {
             self.finish_drains(key);
             return Done::All;
         }
-        self.look_again_at_returned(key);
         let mut tries = TRIES_PER_TASK;
         let before = self.storage.state.stores[key].counters.delivered_total;
         let done = self.dispatch_with(key, &mut tries);
@@ -122,11 +121,9 @@ impl Broker {
         }
         if tries < TRIES_PER_TASK
             && let Some(queue) = self.storage.state.store_mut(key).and_then(Store::queue_mut)
+            && queue.routes.owners.as_mut().is_some_and(|owners| owners.wishes.get_mut().are_new())
         {
-            queue.passed_over = true;
-            if queue.routes.owners.as_mut().is_some_and(|owners| owners.wishes.get_mut().are_new()) {
-                hooks::review_owners_soon(&mut self.storage, key);
-            }
+            hooks::review_owners_soon(&mut self.storage, key);
         }
         done
     }
@@ -161,8 +158,8 @@ impl Broker {
                         break;
                     }
                 }
-                Found::Unread(event) => {
-                    if !self.load_or_wait(key, event, Task::Dispatch(key)) {
+                Found::Unread(unread) => {
+                    if !self.load_for_search(key, unread) {
                         return Done::All;
                     }
                 }
@@ -175,6 +172,26 @@ impl Broker {
             }
         }
         Done::Part
+    }
+
+    /// Loads a message that a consumer must examine, and those that it will examine next. Whether it is in memory already.
+    fn load_for_search(&mut self, key: StoreKey, Unread { event, by }: Unread) -> bool {
+        let (state, task) = (&self.storage.state, Task::Dispatch(key));
+        let (store, consumer) = (&state.stores[key], by.map(|consumer| &self.clients.consumers[consumer]));
+        let stored = store.log[event].event();
+        let (body, level) = (stored.body, store.expect_queue().level(stored.priority));
+        let mut is_revisit = false;
+        if let Some(ids) = consumer.and_then(|consumer| consumer.cursor.revisits_from(level, event)) {
+            is_revisit = true;
+            if !state.bodies.is_loading(body) {
+                self.reads.ask_for_some(state, ids.filter_map(|id| Some(store.log.get(id)?.event().body)));
+            }
+        }
+        if is_revisit {
+            return self.load_body_or_wait(body, task);
+        }
+        let equality = consumer.and_then(|consumer| consumer.equality().cloned());
+        self.load_along(key, event, task, |_| Course { last: EventId::MAX, equality })
     }
 
     /// Nothing more can be delivered. What nobody here wants must not keep neighbours from sending what somebody does.
@@ -222,7 +239,7 @@ impl Broker {
         }
         match self.storage.state.bodies.sight(entry.event().body) {
             Sight::Here => {
-                self.read_on(key, id, EventId::MAX, Task::Dispatch(key));
+                self.read_on(key, id, Task::Dispatch(key));
                 match self.clients.consumers[choice.consumer].flow {
                     Some(flow) => *left -= hooks::give_to_neighbour(self, key, choice, flow, *left),
                     None => self.deliver_from_queue(key, choice),
@@ -240,10 +257,7 @@ impl Broker {
         let store = &self.storage.state.stores[key];
         let queue = store.expect_queue();
         let Some(first) = queue.ready.first() else { return Found::Nothing };
-        let (State { bodies, turn, .. }, now) = (&self.storage.state, self.storage.state.now.mono);
-        let groups = Some(&queue.groups).filter(|groups| !groups.is_empty() && !queue.is_exclusive());
-        let shared = queue.routes.owners.as_ref().map(|_| &self.storage.state);
-        let offer = Offer { store, queue, bodies, turn, groups, shared, now };
+        let at = (&self.storage.state, store);
         if queue.is_exclusive() && !queue.rings.is_empty() {
             if store.backlog_of.is_some() && !queue.delayed.is_empty() {
                 // Named objects that keep their order wait for an event that is delayed (AK-7).
@@ -251,12 +265,12 @@ impl Broker {
             }
             if super::serial::rotates(&self.storage.state, store) {
                 let turns = super::serial::candidates(queue);
-                return best_of(turns, &offer, &mut self.clients.consumers, tries, first);
+                return Search::new(at, &mut self.clients.consumers, tries, first).among(turns);
             }
             let active = queue.rings.active().into_iter();
-            return match best_of(active, &offer, &mut self.clients.consumers, tries, first) {
+            return match Search::new(at, &mut self.clients.consumers, tries, first).among(active) {
                 // The active consumer may be at another broker.
-                Found::Nothing if shared.is_some() && !only_here && *tries > 0 => {
+                Found::Nothing if queue.routes.owners.is_some() && !only_here && *tries > 0 => {
                     hooks::choose_route(self, key, tries)
                 }
                 found => found,
@@ -265,8 +279,8 @@ impl Broker {
         // Routes that compete have the priority 0, so consumers above it are asked before them.
         let compete = queue.routes.compete && !only_here && !queue.is_exclusive();
         let before_routes = if compete { queue.rings.priorities_above(0) } else { usize::MAX };
-        for ring in queue.rings.in_turn().take(before_routes) {
-            let best = best_of(ring, &offer, &mut self.clients.consumers, tries, first);
+        for ring in queue.rings.by_priority().take(before_routes) {
+            let best = Search::new(at, &mut self.clients.consumers, tries, first).in_ring(ring);
             if !matches!(best, Found::Nothing) || *tries == 0 {
                 return best;
             }
@@ -304,8 +318,7 @@ impl Broker {
         else {
             return false;
         };
-        let State { bodies, turn, .. } = &self.storage.state;
-        wants((store, bodies, turn), state, id)
+        wants(&self.storage.state, store, state, id)
     }
 
     fn deliver_from_queue(&mut self, key: StoreKey, choice: &Choice) {
@@ -325,8 +338,8 @@ impl Broker {
         self.note_window(choice.consumer);
         let from = DeliveredFrom::Queue { failed, first, begins_group: group.begins() };
         self.send_from_store(choice.consumer, key, id, tag, from);
-        if group.ends() {
-            self.look_again_everywhere(key);
+        if let Some(bucket) = group.freed() {
+            self.storage.state.offer_bucket_again(key, bucket);
         }
         if presettled {
             self.take_out(key, &[id], Removal::Consumed);
@@ -397,157 +410,4 @@ impl Queue {
             && self.window() >= WIDE_WINDOW
             && self.draining.is_empty()
     }
-}
-
-/// The messages that consumers of a queue are offered.
-struct Offer<'a> {
-    store: &'a Store,
-    queue: &'a Queue,
-    bodies: &'a Bodies,
-    turn: &'a TurnBudget,
-    /// Message groups, if consumers have some.
-    groups: Option<&'a Groups<ConsumerKey>>,
-    /// The state, if other brokers may own messages of the queue.
-    shared: Option<&'a State>,
-    /// Monotonic time in milliseconds.
-    now: u64,
-}
-
-impl Offer<'_> {
-    /// Whether a message waits for the consumer that has its group. What that one does not want is for all others.
-    fn is_for_another(&self, id: EventId, consumer: ConsumerKey, consumers: &Slots<Consumer>) -> bool {
-        if self.shared.is_some_and(|state| hooks::is_kept_from_consumers(state, self.store, id)) {
-            return true;
-        }
-        let owner = self.groups.and_then(|groups| {
-            let message = self.bodies.get(self.store.log.get(id)?.event().body)?;
-            groups.owner(message).filter(|owner| *owner != consumer)
-        });
-        let owner = owner.and_then(|owner| consumers.get(owner));
-        owner.is_some_and(|owner| wants((self.store, self.bodies, self.turn), owner, id))
-    }
-}
-
-/// The first message that some taker must read before it can name its next one. Takers that are further on need not be asked
-/// before: the cache may never hold the messages of all at once.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct FirstUnread(Option<EventId>);
-
-impl FirstUnread {
-    /// One more taker has come to a message that is not in memory.
-    pub(crate) fn note(&mut self, store: &Store, id: EventId) {
-        self.0 = self.before(store, Some(id)).or(Some(id));
-    }
-
-    /// That message, unless one that is at hand goes before it.
-    #[inline]
-    pub(crate) fn before(self, store: &Store, at_hand: Option<EventId>) -> Option<EventId> {
-        let place = |id| (Reverse(store.expect_queue().level(store.log[id].event().priority)), id);
-        self.0.filter(|unread| at_hand.is_none_or(|id| place(*unread) <= place(id)))
-    }
-}
-
-/// The best message for consumers of one priority, and the first of them in turn that takes it.
-fn best_of(
-    turns: impl Iterator<Item = (Turn, ConsumerKey)>,
-    offer: &Offer<'_>,
-    consumers: &mut Slots<Consumer>,
-    tries: &mut usize,
-    first: (u8, EventId),
-) -> Found {
-    let (mut best, mut asked): (Option<Choice>, u64) = (None, 0);
-    let mut unread = FirstUnread::default();
-    for (turn, consumer) in turns {
-        let Some(state) = consumers.get(consumer) else { continue };
-        let selective = state.is_selective() || offer.is_for_another(first.1, consumer, consumers);
-        let found = if selective { candidate(offer, consumer, consumers, tries) } else { Ok(Some(first)) };
-        if let Err(id) = found {
-            unread.note(offer.store, id);
-        } else if let Ok(Some((level, event))) = found {
-            let better = |b: &Choice| (Reverse(level), event) < (Reverse(b.level), b.event);
-            if best.as_ref().is_none_or(better) {
-                best = Some(Choice { consumer, event, level, turn: Some(turn) });
-            }
-        }
-        // Nobody further on can get a better message than the first one.
-        if !selective || *tries == 0 {
-            break;
-        }
-        asked += 1;
-    }
-    offer.turn.note_steps(asked);
-    match unread.before(offer.store, best.as_ref().map(|best| best.event)) {
-        Some(id) => Found::Unread(id),
-        None => best.map_or(Found::Nothing, Found::Choice),
-    }
-}
-
-/// The next message that a consumer would take which does not take every message; `Err` with one that must be read before it
-/// can be told.
-fn candidate(
-    offer: &Offer<'_>,
-    consumer: ConsumerKey,
-    consumers: &mut Slots<Consumer>,
-    tries: &mut usize,
-) -> Result<Option<(u8, EventId)>, EventId> {
-    let &Offer { store, queue, bodies, turn, groups, shared, now } = offer;
-    let Some(state) = consumers.get_mut(consumer) else { return Ok(None) };
-    state.withheld.forget_gone(&store.log);
-    while let Some(id) = state.withheld.take_due(now) {
-        if let Some(entry) = store.log.get(id) {
-            state.look_again(queue.level(entry.event().priority), id);
-        }
-    }
-    if state.withheld.is_full() {
-        return Ok(None);
-    }
-    loop {
-        let Some(state) = consumers.get(consumer) else { return Ok(None) };
-        let Some((level, id)) = queue.ready.after(state.scanned) else { return Ok(None) };
-        if *tries == 0 {
-            return Ok(None);
-        }
-        *tries -= 1;
-        if state.withheld.waits_until(id, now).is_none() {
-            if (state.filter.is_some() || groups.is_some() || shared.is_some()) && is_away(store, bodies, id)
-            {
-                return Err(id);
-            }
-            if turn.puts_off_selector(state.filter.as_ref(), bodies, &store.log, id) {
-                *tries = 0;
-                return Ok(None);
-            }
-            let wanted =
-                wants((store, bodies, turn), state, id) && !offer.is_for_another(id, consumer, consumers);
-            if turn.have_looked_enough() {
-                *tries = 0;
-            }
-            if wanted {
-                return Ok(Some((level, id)));
-            }
-        }
-        if let Some(state) = consumers.get_mut(consumer) {
-            state.scanned[usize::from(level)] = id;
-        }
-    }
-}
-
-/// Whether the message of an event is in the journal only.
-fn is_away(store: &Store, bodies: &Bodies, id: EventId) -> bool {
-    store.log.get(id).is_some_and(|entry| matches!(bodies.sight(entry.event().body), Sight::Away))
-}
-
-/// Whether a consumer's own filter and its refusals let an event through.
-fn wants((store, bodies, turn): (&Store, &Bodies, &TurnBudget), state: &Consumer, id: EventId) -> bool {
-    if state.withheld.has_refused(id) {
-        return false;
-    }
-    if let Some(detour) = state.detour {
-        let entry = &store.log[id];
-        return detour.takes(store, entry, bodies.size(entry.event().body));
-    }
-    let Some(filter) = &state.filter else { return true };
-    let entry = &store.log[id];
-    let Some(message) = bodies.get(entry.event().body) else { return false };
-    turn.passes(filter, &View::new(message, entry.event()))
 }

@@ -2,11 +2,13 @@
 
 pub(crate) mod browse;
 pub(crate) mod dispatch;
+mod idle;
 pub(crate) mod outcome;
 pub(crate) mod owners;
 pub(crate) mod pending;
 pub(crate) mod rings;
 pub(crate) mod routes;
+pub(crate) mod search;
 mod serial;
 
 pub(crate) use postroad_store::{groups, id_set, ready};
@@ -27,7 +29,9 @@ use crate::store::Store;
 use crate::store::event_log::{Entry, Hold};
 use postroad_model::id::{BrokerId, EventId, StoreKey, WallMs};
 use postroad_model::settings::QueueSettings;
-use std::collections::{BTreeMap, BTreeSet};
+use postroad_store::cursor::{Cursor, MAX_RETURNS, Returns};
+use std::cell::Cell;
+use std::collections::BTreeSet;
 
 /// Delayed messages that one task makes deliverable at most.
 const UNDELAYED_PER_TASK: usize = 256;
@@ -57,10 +61,10 @@ pub(crate) struct Queue {
     pub blocked: BTreeSet<EventId>,
     /// Every message above this id that is delivered is delivered for the first time.
     pub returned_up_to: EventId,
-    /// Whether a consumer that is attached may have passed over something.
-    pub passed_over: bool,
-    /// The lowest message at each level that came back since consumers that passed over some were told.
-    pub returned: BTreeMap<u8, EventId>,
+    /// The messages that the cursors of its consumers must examine again.
+    pub returns: Returns,
+    /// A message was skipped because of its group, and no index has it.
+    pub has_unindexed_groups: Cell<bool>,
     /// When a consumer last got a message, in wall-clock milliseconds; 0: not since the start.
     pub last_read: WallMs,
     /// The time that came with the redelivery settings that it has from a neighbour (NET-1105); 0: none since the start.
@@ -135,8 +139,8 @@ impl Queue {
             counted_ahead: BTreeSet::new(),
             blocked: BTreeSet::new(),
             returned_up_to: 0,
-            passed_over: false,
-            returned: BTreeMap::new(),
+            returns: Returns::default(),
+            has_unindexed_groups: Cell::new(false),
             last_read: 0,
             redelivery_as_of: 0,
             draining: BTreeSet::new(),
@@ -173,6 +177,26 @@ impl Queue {
         if self.rings.is_empty() { 0 } else { self.window }
     }
 
+    /// Whether a consumer or a route is attached. One that attaches later starts at the head of the queue.
+    fn has_cursors(&self) -> bool {
+        !self.rings.is_empty() || self.routes.open().next().is_some()
+    }
+
+    /// Offers a deliverable message again to those who have skipped it.
+    pub(crate) fn offer_again(&mut self, level: u8, id: EventId) {
+        if self.has_cursors() {
+            self.returns.push(level, id, &self.ready);
+        }
+    }
+
+    /// The same for all messages.
+    pub(crate) fn offer_all_again(&mut self) {
+        self.has_unindexed_groups.set(false);
+        if self.has_cursors() {
+            self.returns.restart_all();
+        }
+    }
+
     /// Notes the window of a consumer that gives credit, and whether it drains.
     pub(crate) fn note_credit(&mut self, consumer: ConsumerKey, window: u64, drain: bool) {
         self.window = window;
@@ -183,31 +207,17 @@ impl Queue {
 }
 
 impl Broker {
-    /// Consumers that passed over messages look at those again that came back since, before any is chosen.
-    pub(crate) fn look_again_at_returned(&mut self, key: StoreKey) {
-        let queue = self.storage.state.stores[key].expect_queue_mut();
-        if queue.returned.is_empty() {
-            return;
-        }
-        let returned = std::mem::take(&mut queue.returned);
-        queue.passed_over = false;
-        for consumer in queue.rings.all().chain(queue.routes.open()) {
-            let state = &mut self.clients.consumers[consumer];
-            for (&level, &id) in &returned {
-                state.look_again(level, id);
-            }
-            queue.passed_over |= state.scanned.iter().any(|&passed| passed > 0);
-        }
+    /// Priorities were told apart anew, or groups have other owners: consumers look at everything again.
+    pub(crate) fn look_again_everywhere(&mut self, key: StoreKey) {
+        self.storage.state.stores[key].expect_queue_mut().offer_all_again();
     }
 
-    /// Priorities were told apart anew, or message groups are free: consumers look at everything again.
-    pub(crate) fn look_again_everywhere(&mut self, key: StoreKey) {
-        let queue = self.storage.state.stores[key].expect_queue();
-        let consumers: Vec<ConsumerKey> = queue.rings.all().chain(queue.routes.open()).collect();
-        self.storage.state.turn.note_steps(consumers.len() as u64);
-        for consumer in consumers {
-            if let Some(state) = self.clients.consumers.get_mut(consumer) {
-                state.scanned = [0; PRIORITIES];
+    /// The routes of a queue look at everything again.
+    pub(crate) fn restart_routes(&mut self, key: StoreKey) {
+        let queue = self.storage.state.store(key).and_then(Store::queue);
+        for route in queue.into_iter().flat_map(|queue| queue.routes.open()) {
+            if let Some(consumer) = self.clients.consumers.get_mut(route) {
+                consumer.cursor = Cursor::default();
             }
         }
     }
@@ -264,7 +274,10 @@ impl Broker {
             let is_away = bodies.get(store.log[id].event().body).is_none();
             let may_be_wanted = |&consumer: &ConsumerKey| {
                 // A message that is on disk only is not read for this. The consumer may have passed it.
-                let is_unseen = is_away && id > self.clients.consumers[consumer].scanned[usize::from(level)];
+                let own = &self.clients.consumers[consumer];
+                let has_passed = |turn| queue.rings.has_passed_idly(turn, level, id);
+                let is_unseen =
+                    is_away && !own.cursor.has_passed(level, id) && !own.turn.is_some_and(has_passed);
                 is_unseen || turn.have_looked_enough() || self.consumer_wants(consumer, key, id)
             };
             let may_go = || {
@@ -324,11 +337,7 @@ impl Storage {
         } else {
             let level = queue.level(priority);
             queue.ready.insert(level, id);
-            if queue.passed_over {
-                // Thousands may come back at once, and there may be thousands to tell.
-                let lowest = queue.returned.entry(level).or_insert(id);
-                *lowest = id.min(*lowest);
-            }
+            queue.offer_again(level, id);
             self.work.schedule(Task::Dispatch(key));
             if !self.state.triggers.is_empty() {
                 hooks::trigger_on_return(self, key, priority);
@@ -360,6 +369,22 @@ impl Storage {
 }
 
 impl State {
+    /// A bucket of groups has no consumer any more: its messages are offered again to those who have skipped them.
+    pub(crate) fn offer_bucket_again(&mut self, key: StoreKey, bucket: u16) {
+        let Some(store) = self.stores.get_mut(key) else { return };
+        let waiting = self.value_indexes.get_mut().waiting_for_bucket(key, bucket).take(MAX_RETURNS + 1);
+        let waiting: Vec<_> =
+            waiting.filter_map(|id| Some((store.log.get(id)?.event().priority, id))).collect();
+        self.turn.note_steps(waiting.len() as u64);
+        let queue = store.expect_queue_mut();
+        if queue.has_unindexed_groups.get() || waiting.len() > MAX_RETURNS {
+            return queue.offer_all_again();
+        }
+        for (priority, id) in waiting {
+            queue.offer_again(queue.level(priority), id);
+        }
+    }
+
     /// A number that spreads the delays of an event's attempts (AK-7): it need not be secret, only uneven.
     pub(crate) fn chance(&self, id: EventId, failed: u32) -> u32 {
         let mixed = mix(mix(id ^ self.now.mono.rotate_left(32)) ^ u64::from(failed));

@@ -2,6 +2,9 @@
 //! attach order. Those without window cost nothing.
 
 use crate::command::ConsumerKey;
+use crate::queue::idle::IdleSelectors;
+use postroad_model::id::EventId;
+use std::cell::RefCell;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -29,6 +32,53 @@ struct Ring {
     open: BTreeMap<u64, ConsumerKey>,
     /// Where the next turn begins.
     next: u64,
+    /// Present while it has several consumers, once one of them has come with a selector that can be indexed.
+    idle: Option<Box<RefCell<IdleSelectors>>>,
+}
+
+/// The consumers of one priority.
+#[derive(Clone, Copy)]
+pub(crate) struct RingView<'a> {
+    priority: Reverse<i32>,
+    ring: &'a Ring,
+}
+
+impl<'a> RingView<'a> {
+    /// The consumers with window, in the order of their turns.
+    pub(crate) fn in_turn(self) -> impl Iterator<Item = (Turn, ConsumerKey)> + 'a {
+        self.in_turn_among(&self.ring.open)
+    }
+
+    /// Some of its consumers, in the order of their turns.
+    pub(super) fn in_turn_among(
+        self,
+        consumers: &BTreeMap<u64, ConsumerKey>,
+    ) -> impl Iterator<Item = (Turn, ConsumerKey)> + use<'_> {
+        let (priority, next) = (self.priority, self.ring.next);
+        // Mostly somebody is found before the ring begins anew, so that is looked up only then.
+        let anew = std::iter::once(consumers).flat_map(move |consumers| consumers.range(..next));
+        consumers
+            .range(next..)
+            .chain(anew)
+            .map(move |(&number, &consumer)| (Turn { priority, number }, consumer))
+    }
+
+    pub(super) fn idle_selectors(self) -> Option<&'a RefCell<IdleSelectors>> {
+        self.ring.idle.as_deref()
+    }
+
+    pub(super) const fn turn(self, number: u64) -> Turn {
+        Turn { priority: self.priority, number }
+    }
+
+    pub(super) fn consumer(self, turn: Turn) -> ConsumerKey {
+        self.ring.all[&turn.number]
+    }
+
+    /// A consumer, if it has window.
+    pub(super) fn open(self, turn: Turn) -> Option<ConsumerKey> {
+        self.ring.open.get(&turn.number).copied()
+    }
 }
 
 /// The rings of a queue that has one consumer, in their shortest form.
@@ -59,6 +109,11 @@ impl Turn {
     pub(crate) const fn priority(self) -> i32 {
         self.priority.0
     }
+
+    /// The consumer's number in its ring.
+    pub(super) const fn number(self) -> u64 {
+        self.number
+    }
 }
 
 impl Rings {
@@ -84,6 +139,24 @@ impl Rings {
         turn
     }
 
+    /// A consumer has a selector that can be indexed.
+    pub(crate) fn index_selectors(&mut self, turn: Turn) {
+        if let Some(ring) = self.rings.get_mut(&turn.priority).filter(|ring| ring.all.len() > 1) {
+            ring.idle.get_or_insert_with(|| Box::new(RefCell::new(IdleSelectors::new(ring.open.clone()))));
+        }
+    }
+
+    /// Whether a consumer is an idle selector, and has skipped a message together with the others.
+    pub(crate) fn has_passed_idly(&self, turn: Turn, level: u8, id: EventId) -> bool {
+        let idle = self.rings.get(&turn.priority).and_then(|ring| ring.idle.as_deref()).map(RefCell::borrow);
+        idle.is_some_and(|idle| idle.has(turn.number) && idle.cursor.has_passed(level, id))
+    }
+
+    /// Orders the consumers of one priority by their turns.
+    pub(super) fn rank(&self, turn: Turn) -> u64 {
+        turn.number.wrapping_sub(self.rings.get(&turn.priority).map_or(0, |ring| ring.next))
+    }
+
     /// A consumer wants all messages for itself.
     pub(crate) fn make_exclusive(&mut self, turn: Turn) {
         self.exclusive.insert(turn);
@@ -100,6 +173,11 @@ impl Rings {
         let Some(ring) = self.rings.get_mut(&turn.priority) else { return };
         ring.all.remove(&turn.number);
         ring.open.remove(&turn.number);
+        if ring.all.len() < 2 {
+            ring.idle = None;
+        } else if let Some(idle) = &mut ring.idle {
+            idle.get_mut().leave(turn.number, None);
+        }
         if ring.all.is_empty() {
             self.rings.remove(&turn.priority);
         }
@@ -112,6 +190,9 @@ impl Rings {
             ring.open.remove(&turn.number);
         } else if let Some(&consumer) = ring.all.get(&turn.number) {
             ring.open.insert(turn.number, consumer);
+        }
+        if let Some(idle) = &mut ring.idle {
+            idle.get_mut().set_open(turn.number, ring.open.get(&turn.number).copied());
         }
     }
 
@@ -167,16 +248,9 @@ impl Rings {
         self.rings.range(..Reverse(priority)).count()
     }
 
-    /// For each priority, highest first, the consumers with window in the order of their turns.
-    pub(crate) fn in_turn(
-        &self,
-    ) -> impl Iterator<Item = impl Iterator<Item = (Turn, ConsumerKey)> + '_> + '_ {
-        self.rings.iter().map(|(&priority, ring)| {
-            // Mostly somebody is found before the ring begins anew, so that is looked up only then.
-            let anew = std::iter::once(ring).flat_map(|ring| ring.open.range(..ring.next));
-            let turns = ring.open.range(ring.next..).chain(anew);
-            turns.map(move |(&number, &consumer)| (Turn { priority, number }, consumer))
-        })
+    /// The consumers of each priority, highest first.
+    pub(crate) fn by_priority(&self) -> impl Iterator<Item = RingView<'_>> {
+        self.rings.iter().map(|(&priority, ring)| RingView { priority, ring })
     }
 }
 
@@ -189,7 +263,7 @@ mod tests {
     }
 
     fn order(rings: &Rings) -> Vec<Vec<u32>> {
-        rings.in_turn().map(|ring| ring.map(|(_, consumer)| consumer.index).collect()).collect()
+        rings.by_priority().map(|ring| ring.in_turn().map(|(_, consumer)| consumer.index).collect()).collect()
     }
 
     #[test]

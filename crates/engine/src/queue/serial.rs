@@ -2,7 +2,7 @@
 
 use crate::command::ConsumerKey;
 use crate::queue::Queue;
-use crate::queue::rings::Turn;
+use crate::queue::rings::{RingView, Turn};
 use crate::state::State;
 use crate::store::Store;
 use postroad_model::compatibility::Behaviour;
@@ -21,5 +21,8 @@ pub(super) fn rotates(state: &State, store: &Store) -> bool {
 
 /// The consumers that may get the next event, in turn.
 pub(super) fn candidates(queue: &Queue) -> impl Iterator<Item = (Turn, ConsumerKey)> {
-    (queue.delivered == 0).then(|| queue.rings.in_turn().flatten()).into_iter().flatten()
+    (queue.delivered == 0)
+        .then(|| queue.rings.by_priority().flat_map(RingView::in_turn))
+        .into_iter()
+        .flatten()
 }

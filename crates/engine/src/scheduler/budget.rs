@@ -46,6 +46,9 @@ pub(crate) struct TurnBudget {
     sorted: Cell<u64>,
     /// Evaluations that were left out since this was last said.
     left_out: Cell<u64>,
+    /// Evaluations and steps since the start.
+    #[cfg(test)]
+    pub(crate) looks: Cell<u64>,
 }
 
 impl TurnBudget {
@@ -61,6 +64,8 @@ impl TurnBudget {
 
     /// Notes that something is evaluated that costs so much, unless that is too much.
     pub(crate) fn may_cost(&self, cost: u64) -> bool {
+        #[cfg(test)]
+        self.looks.set(self.looks.get() + 1);
         let may = cost <= MOST;
         if may {
             self.in_turn.set(self.in_turn.get() + cost);
@@ -95,6 +100,8 @@ impl TurnBudget {
 
     /// Notes steps in the index of filters, or through the consumers of a queue.
     pub(crate) fn note_steps(&self, steps: u64) {
+        #[cfg(test)]
+        self.looks.set(self.looks.get() + steps);
         self.in_turn.set(self.in_turn.get() + steps * STEP);
     }
 

@@ -679,6 +679,7 @@ impl State {
         self.unused.note_use(key);
         self.jobs.retain(|_, job| job.store() != Some(key));
         let Some(store) = self.stores.take(key) else { return };
+        self.value_indexes.get_mut().remove_store(key);
         if store.in_memory {
             self.free_stores.push(key);
         }

@@ -44,6 +44,9 @@ impl Storage {
         } else {
             self.push_weighed(key, entry, next);
         }
+        if id < next {
+            self.state.note_earlier_id(key, id);
+        }
     }
 
     /// Adds an event that may take much memory, or have thousands of copies. `next` was the store's next id.
@@ -87,6 +90,18 @@ impl Storage {
 }
 
 impl State {
+    /// An event was stored in front of others, where cursors and indexes may have passed already.
+    #[cold]
+    fn note_earlier_id(&mut self, key: StoreKey, id: EventId) {
+        self.value_indexes.get_mut().reuse_id(key, id);
+        let store = &mut self.stores[key];
+        if let (Some(priority), Some(queue)) =
+            (store.log.get(id).map(|it| it.event().priority), store.queue_mut())
+        {
+            queue.offer_again(queue.level(priority), id);
+        }
+    }
+
     /// Counts a stored event for its sender.
     fn note_sender(&mut self, key: StoreKey, event: &StoredEvent) {
         if event.sender().is_some() {
@@ -193,6 +208,9 @@ impl State {
         let given = if let Hold::Given(flow) = entry.hold() { Some(flow) } else { None };
         store.release_hold_of(&entry);
         store.leave_indexes(entry.event());
+        if !self.value_indexes.get_mut().is_empty() {
+            self.value_indexes.get_mut().remove_event(store, id);
+        }
         if why == Removal::Forwarded
             && let Some(message_id) =
                 entry.event().extra.as_ref().and_then(|extra| extra.message_id.as_deref())

@@ -35,6 +35,7 @@ use crate::store::job::Job;
 use crate::store::key_memory::KeyMemory;
 use crate::store::stores::{Peek, Stores};
 use crate::store::unused::Unused;
+use crate::store::value_indexes::ValueIndexes;
 use crate::topic::Topics;
 use crate::transaction::prepared::Prepared;
 use postroad_model::compatibility::Compatibility;
@@ -42,6 +43,7 @@ use postroad_model::definition::Noun;
 use postroad_model::id::{JobKey, JoinKey, ObjectKey, StoreKey};
 use postroad_model::settings::{BrokerSettings, NamedObjectSettings};
 use postroad_selector::Tally;
+use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -71,6 +73,8 @@ pub(crate) struct State {
     pub(crate) key_memory: KeyMemory,
     /// The memory of the indexes of events.
     pub(crate) index_memory: IndexMemory,
+    /// A cache, which searches fill while they borrow the state.
+    pub(crate) value_indexes: RefCell<ValueIndexes>,
     pub(crate) objects: Table<ObjectKey, Box<Object>>,
     pub(crate) object_settings: Alike<NamedObjectSettings>,
     pub(crate) object_names: BTreeMap<ObjectName, ObjectKey>,
@@ -156,6 +160,7 @@ impl State {
             turn: TurnBudget::default(),
             key_memory: KeyMemory::default(),
             index_memory: IndexMemory::default(),
+            value_indexes: RefCell::default(),
             objects: Table::default(),
             object_settings: Alike::default(),
             object_names: BTreeMap::new(),

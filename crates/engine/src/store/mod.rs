@@ -14,6 +14,7 @@ pub(crate) mod stores;
 mod subscription_expiry;
 pub(crate) mod temporary;
 pub(crate) mod unused;
+pub(crate) mod value_indexes;
 
 pub(crate) use postroad_store::copies::taken_origin;
 pub(crate) use postroad_store::{copies, event_log, keys, lifetimes, message_ids, origins};

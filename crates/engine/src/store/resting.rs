@@ -11,6 +11,7 @@ use crate::store::sent_marks::SentMarks;
 use crate::store::{Kind, Store};
 use postroad_model::id::{EventId, ObjectKey, StoreKey, StoreUid, WallMs};
 use postroad_record::{MadeBy, StoreDefinition};
+use postroad_store::cursor::Returns;
 use std::sync::Arc;
 
 /// A store that rests.
@@ -58,7 +59,7 @@ enum KindNumbers {
         last_read: WallMs,
         redelivery_as_of: WallMs,
         keeps_up: bool,
-        passed_over: bool,
+        returns_end: u64,
     },
     Channel {
         offered: EventId,
@@ -146,14 +147,14 @@ fn is_unused(store: &Store) -> bool {
 #[rustfmt::skip]
 fn is_unused_queue(queue: &Queue, consumers: usize) -> bool {
     let Queue {
-        behind, delivered, returned, draining, rings, assembled, assembling_since, groups, routes,
+        behind, delivered, draining, rings, assembled, assembling_since, groups, routes,
         // These are kept.
-        settings: _, keeps_up: _, returned_up_to: _, passed_over: _, last_read: _, redelivery_as_of: _, window: _,
+        settings: _, keeps_up: _, returned_up_to: _, returns: _, last_read: _, redelivery_as_of: _, window: _,
         // These only describe messages, and there are none.
-        levels: _, ready: _, unwanted: _, delayed: _, pace: _, counted_ahead: _, blocked: _,
+        levels: _, ready: _, unwanted: _, delayed: _, pace: _, counted_ahead: _, blocked: _, has_unindexed_groups: _,
     } = queue;
     let has_room = if rings.is_empty() { consumers == 0 } else { consumers == 1 && rings.lone().is_some() };
-    has_room && !behind && *delivered == 0 && returned.is_empty() && draining.is_empty() && !assembled && assembling_since.is_none()
+    has_room && !behind && *delivered == 0 && draining.is_empty() && !assembled && assembling_since.is_none()
         && groups.is_empty() && routes.is_empty()
 }
 
@@ -162,15 +163,15 @@ impl Numbers {
     fn of(store: &Store, first: EventId) -> Self {
         let of_kind = match &store.kind {
             Kind::Queue(queue) => {
-                let Queue { returned_up_to, last_read, redelivery_as_of, keeps_up, passed_over, .. } =
-                    **queue;
-                (returned_up_to > 0 || last_read > 0 || redelivery_as_of > 0 || keeps_up || passed_over)
+                let Queue { returned_up_to, last_read, redelivery_as_of, keeps_up, .. } = **queue;
+                let returns_end = queue.returns.end();
+                (returned_up_to > 0 || last_read > 0 || redelivery_as_of > 0 || keeps_up || returns_end > 0)
                     .then_some(KindNumbers::Queue {
                         returned_up_to,
                         last_read,
                         redelivery_as_of,
                         keeps_up,
-                        passed_over,
+                        returns_end,
                     })
             }
             Kind::Channel(channel) => {
@@ -225,12 +226,13 @@ impl Numbers {
                 last_read,
                 redelivery_as_of,
                 keeps_up,
-                passed_over,
+                returns_end,
             }) => {
                 let queue = store.expect_queue_mut();
                 (queue.returned_up_to, queue.last_read) = (returned_up_to, last_read);
                 queue.redelivery_as_of = redelivery_as_of;
-                (queue.keeps_up, queue.passed_over) = (keeps_up, passed_over);
+                queue.keeps_up = keeps_up;
+                queue.returns = Returns::after(returns_end);
             }
             Some(KindNumbers::Channel { offered, offers, last_offer }) => {
                 let channel = store.expect_channel_mut();

@@ -16,6 +16,7 @@ mod clock;
 mod composite_histories;
 mod composites;
 mod configured;
+mod costs;
 mod dead_letters;
 mod definitions;
 mod demand;

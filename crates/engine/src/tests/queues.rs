@@ -505,26 +505,11 @@ fn consumers_that_passed_over_messages_are_told_once_of_all_that_come_back() {
          release S ..500
          got S = 1..500",
     );
-    let consumer = |broker: &Broker, name: &str| broker.consumers[name].consumer.unwrap();
-    let passed = |broker: &Broker, name: &str| {
-        broker
-            .engine
-            .broker
-            .clients
-            .consumers
-            .get(consumer(broker, name))
-            .unwrap()
-            .scanned
-            .iter()
-            .max()
-            .copied()
-            .unwrap()
-    };
-    let before = passed(&broker, "T");
-    assert!(before >= 500);
+    let looks = |broker: &Broker| broker.engine.broker.storage.state.turn.looks.get();
+    let before = looks(&broker);
     let conn = crate::ConnId(broker.consumers["S"].conn);
     broker.handle(crate::Command::Disconnect { conn });
-    assert_eq!(passed(&broker, "T"), before, "nobody is looked at for each message");
+    assert_eq!(looks(&broker), before, "nobody is looked at for each message");
     broker.run();
     continue_with(&mut broker, "consume B q credit=1\ngot B = 1*1");
 }

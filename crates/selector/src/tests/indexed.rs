@@ -124,6 +124,15 @@ proptest! {
     #![proptest_config(config(400))]
 
     #[test]
+    fn a_matching_message_has_a_hash_of_the_equality(source in source(), messages in vec(message(), 1..24)) {
+        let selector = selector(&source);
+        for (equality, message) in selector.equality().into_iter().cycle().zip(&messages) {
+            let mut hashes = crate::value_hashes(message, equality.identifier());
+            prop_assert!(!selector.matches(message) || hashes.any(|hash| equality.hashes().contains(&hash)));
+        }
+    }
+
+    #[test]
     #[allow(clippy::mutable_key_type, reason = "the cell remembers what is counted, and is not compared")]
     fn the_index_finds_what_a_scan_finds(
         sources in vec(source(), 1..12),

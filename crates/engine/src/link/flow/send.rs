@@ -115,7 +115,7 @@ pub(crate) fn give(
     if let Some(turn) = choice.turn {
         store.expect_queue_mut().rings.served(turn);
     }
-    broker.read_on(queue, last, u64::MAX, Task::Dispatch(queue));
+    broker.read_on(queue, last, Task::Dispatch(queue));
     broker.note_window(choice.consumer);
     if let Some(conn) = crowded {
         broker.hold_consumers(conn, true);

@@ -11,9 +11,10 @@ use crate::command::ConsumerKey;
 use crate::link::owner::{self, Owner};
 use crate::link::routing::stays;
 use crate::message::bodies::Sight;
-use crate::queue::dispatch::{Choice, FirstUnread, Found};
+use crate::queue::dispatch::{Choice, Found};
 use crate::queue::groups::group_number;
 use crate::queue::routes::{RemoteConsumers, Route};
+use crate::queue::search::{FirstUnread, Unread, waits_for_group};
 use crate::scheduler::mix;
 use crate::state::State;
 use crate::store::Store;
@@ -22,6 +23,7 @@ use postroad_model::definition::CreditMode;
 use postroad_model::id::{BrokerId, EventId, StoreKey};
 use postroad_model::settings::Divert;
 use postroad_network::Key;
+use postroad_selector::Selector;
 use smallvec::SmallVec;
 use std::cmp::Reverse;
 use std::sync::Arc;
@@ -101,7 +103,7 @@ fn best_route(
     key: StoreKey,
     tries: &mut usize,
     among: impl Fn(&Route) -> bool,
-) -> Result<Option<(Offer, ConsumerKey)>, EventId> {
+) -> Result<Option<(Offer, ConsumerKey)>, Unread> {
     let queue = broker.storage.state.stores[key].expect_queue();
     let latest = queue.routes.turn;
     let routes: Vec<(ConsumerKey, u64)> = queue
@@ -119,7 +121,7 @@ fn best_route(
         }
         let found = route_offer(broker, key, route, tries);
         if let Err(id) = found {
-            unread.note(&broker.storage.state.stores[key], id);
+            unread.note(&broker.storage.state.stores[key], Unread { event: id, by: Some(route) });
         } else if let Ok(Some((level, event, priority))) = found {
             let offer = Offer { level: Reverse(level), event, priority: Reverse(priority), turn };
             if best.is_none_or(|(best, _)| offer < best) {
@@ -161,12 +163,11 @@ fn owner_at(state: &State, key: StoreKey, id: EventId) -> Owner {
     owner::owner_of(state, store, store.log[id].event())
 }
 
-/// Whether a consumer here has the group of a message, and wants it.
-fn waits_for_its_group(broker: &Broker, key: StoreKey, id: EventId) -> bool {
-    let (state, store) = (&broker.storage.state, &broker.storage.state.stores[key]);
-    let groups = Some(&store.expect_queue().groups).filter(|groups| !groups.is_empty());
-    let owner = groups.and_then(|groups| groups.owner(state.bodies.get(store.log.get(id)?.event().body)?));
-    owner.is_some_and(|owner| broker.consumer_wants(owner, key, id))
+/// The selectors of a queue's remote consumers, if each of them has one.
+fn remote_selectors(store: &Store) -> impl Iterator<Item = &Selector> {
+    let routes = &store.expect_queue().routes;
+    let are_all = routes.demand.iter().all(|demand| !demand.selectors.is_empty());
+    routes.demand.iter().filter(move |_| are_all).flat_map(|demand| &demand.selectors)
 }
 
 /// The first message that a route admits, with its priority; `Err` with one that must be read before it can be told.
@@ -177,23 +178,30 @@ fn route_offer(
     tries: &mut usize,
 ) -> Result<Option<(u8, EventId, i32)>, EventId> {
     loop {
-        let consumer = &broker.clients.consumers[route];
-        let queue = broker.storage.state.store(key).and_then(Store::queue);
-        let Some((level, id)) = queue.and_then(|queue| queue.ready.after(consumer.scanned)) else {
+        let (state, consumer) = (&broker.storage.state, &mut broker.clients.consumers[route]);
+        let Some((store, queue)) = state.store(key).and_then(|store| Some((store, store.queue()?))) else {
             return Ok(None);
         };
-        if *tries == 0 {
+        state.turn.note_steps(consumer.cursor.catch_up(&queue.returns) as u64);
+        let Some((level, id)) = consumer.cursor.next(&queue.ready).filter(|_| *tries > 0) else {
             return Ok(None);
-        }
+        };
         *tries -= 1;
-        match admit_to_route(broker, key, consumer.conn, id) {
-            Ok(priority) => return Ok(Some((level, id, priority))),
-            Err(No::Unread) => return Err(id),
-            _ if broker.storage.state.turn.have_looked_enough() => *tries = 0,
-            _ => {}
+        let candidates = remote_selectors(store).map(|it| state.next_candidate(store, it.equality(), id));
+        if let Some(candidate) = candidates.min().filter(|candidate| *candidate > id) {
+            consumer.cursor.skip(level, id, candidate - 1);
+        } else {
+            let conn = consumer.conn;
+            match admit_to_route(broker, key, conn, id) {
+                Ok(priority) => return Ok(Some((level, id, priority))),
+                Err(No::Unread) => return Err(id),
+                Err(No::Never) => broker.clients.consumers[route].cursor.pass(level, id),
+            }
+            let (state, store) = (&broker.storage.state, &broker.storage.state.stores[key]);
+            remote_selectors(store).for_each(|selector| state.index_skipped(store, selector.equality(), id));
         }
-        if let Some(consumer) = broker.clients.consumers.get_mut(route) {
-            consumer.scanned[usize::from(level)] = id;
+        if broker.storage.state.turn.have_looked_enough() {
+            *tries = 0;
         }
     }
 }
@@ -211,7 +219,9 @@ fn admit_to_route(broker: &mut Broker, key: StoreKey, conn: crate::ConnId, id: E
     }
     let priority = priority_of(&mut broker.storage.state, key, conn, (id, owner))?;
     check_one_way(&mut broker.storage.state, key, conn, (id, owner))?;
-    let waits = !matches!(owner, Owner::There(_)) && waits_for_its_group(broker, key, id);
+    let (state, consumers) = (&broker.storage.state, &broker.clients.consumers);
+    let waits =
+        !matches!(owner, Owner::There(_)) && waits_for_group(state, &state.stores[key], consumers, id, None);
     if waits { Err(No::Never) } else { Ok(priority) }
 }
 

@@ -138,7 +138,7 @@ impl<'a> Detours<'a> {
             && let Some(Outline { open: Some((_, consumer)), max_message_size, .. }) = line
             && let Some(consumer) = self.broker.clients.consumers.get_mut(consumer)
         {
-            (consumer.detour, consumer.scanned) =
+            (consumer.detour, consumer.cursor) =
                 (detour.map(|detour| detour.within(max_message_size)), Default::default());
             self.broker.storage.work.schedule(Task::Dispatch(queue));
         }

@@ -80,11 +80,7 @@ pub(crate) fn plan_routes(broker: &mut Broker, key: StoreKey) {
         // A message that the owner of its group does not select is for the consumers here.
         broker.look_again_everywhere(key);
     }
-    for consumer in demand::route_consumers(&broker.storage.state, key) {
-        if let Some(consumer) = broker.clients.consumers.get_mut(consumer) {
-            consumer.scanned = Default::default();
-        }
-    }
+    broker.restart_routes(key);
     let flows = broker.storage.state.links.outflows.of_queue(key).map(|flow| flow.key);
     let unwanted: Vec<FlowKey> = flows.filter(|flow| !wanted.contains_key(flow)).collect();
     for flow in unwanted {
