@@ -259,7 +259,7 @@ test('the console logs in at the issuer, through a follower too', inBrowser, asy
   const session = () => page.evaluate(async () => (await fetch('/api/v1/users')).status);
 
   await signIn(page, follower.url, '');
-  await page.getByText('The company login failed').waitFor();
+  await page.getByText('Single sign-on failed').waitFor();
   const callback = page.waitForRequest(/\/openid\/callback\?code=/);
   await signIn(page, follower.url, 'olga');
   await page.getByRole('button', { name: 'oauth:olga' }).waitFor();
@@ -280,7 +280,7 @@ test('the console logs in at the issuer, through a follower too', inBrowser, asy
     );
     if (wrong) request.searchParams.set(wrong, 'of-somebody-else');
     await page.goto(wrong ? request.href : used);
-    await page.getByText('The company login failed').waitFor();
+    await page.getByText('Single sign-on failed').waitFor();
     assert.equal(await session(), 401);
   }
   proves('LGN-4', 'LGN-6');

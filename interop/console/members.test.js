@@ -16,7 +16,7 @@ test('the members are shown, a click hands over, and a silent one is an alarm', 
   await page.goto(`${members[2].url}/#/broker/lyon`);
   await shows(page.locator('main'), '1 machine may fail');
   const next = (await row(members[1]).innerText()).includes('leads') ? members[0] : members[1];
-  await row(next).getByRole('button', { name: 'Let it lead' }).click();
+  await row(next).getByRole('button', { name: 'Make it the leader' }).click();
   await row(next).getByRole('button', { name: 'Hand over' }).click();
   await shows(row(next), 'leads');
   next.process.kill('SIGKILL');

@@ -90,12 +90,12 @@ test(
     const [east, west] = await Promise.all(['east', 'west'].map((name) => startAlone(t, SECURED, name)));
     await logIn(await belowPrefix(t, west));
     await create('queue', 'orders');
-    await go('Users, rights');
+    await go('Users, permissions');
     await press('New user');
     await fill('Name', 'shop');
     await press('Create user');
     const password = await page.locator('.cmd code').innerText();
-    await press('Give rights', page.locator('tr', { hasText: 'shop' }));
+    await press('Grant permissions', page.locator('tr', { hasText: 'shop' }));
     await fill('Queue', 'orders');
     await tick('receive');
     await isAccessible();
@@ -157,7 +157,7 @@ test('a team member sees only its own queues, and retries a dead letter', option
   await logIn(site, 'pat', 'team');
   await go('Queues, channels');
   await see('pay.dead');
-  await page.getByRole('link', { name: 'Users, rights' }).waitFor({ state: 'detached' });
+  await page.getByRole('link', { name: 'Users, permissions' }).waitFor({ state: 'detached' });
   assert.doesNotMatch(await page.locator('body').innerText(), /hr\.salaries|DLQ|lacks the right/);
   await page.getByRole('link', { name: 'pay.in' }).click();
   await send('invoice');
@@ -226,7 +226,7 @@ test(
     await press('Delete …');
     await page.getByLabel(/^Delete its/).check();
     await press('Delete this queue');
-    await see('Bring it back');
+    await see('Restore');
     await page.getByRole('link', { name: '..', exact: true }).click();
     await see('correlation_id');
     // The page looks at its queue every other second, and a look may cross the deletion.

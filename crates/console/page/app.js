@@ -17,7 +17,7 @@ import { Activity, Clients, Configuration, Found, Login } from './others.js';
 
 const sum = (network, ...keys) => network?.brokers.reduce((total, b) => total + keys.reduce((n, key) => n + b[key], 0), 0);
 const NAV = [['network', 'Network'], ['stores', 'Queues, channels', n => sum(n, 'queues', 'channels')], ['topics', 'Topics'], ['policies', 'Policies'], ['subscribers', 'Subscribers'], ['joins', 'Joins', n => sum(n, 'joins')], ['links', 'Links', n => n.links.length], ['bridges', 'Bridges'],
-  ['clients', 'Clients', n => sum(n, 'clients')], ['dead', 'Dead letters', n => sum(n, 'dead_letters')], ['explain', 'Explain'], ['activity', 'Activity'], ['users', 'Users, rights'], ['config', 'Configuration']];
+  ['clients', 'Clients', n => sum(n, 'clients')], ['dead', 'Dead letters', n => sum(n, 'dead_letters')], ['explain', 'Explain'], ['activity', 'Activity'], ['users', 'Users, permissions'], ['config', 'Configuration']];
 
 /** Pages that need `view` for the whole broker. */
 const BROKER_PAGES = ['policies', 'links', 'bridges', 'users', 'config'];
@@ -76,7 +76,7 @@ function Console() {
     <header class="bar"><a class="mark" href="#/network" aria-label="Postroad, the network"><${Sign}/><b>Postroad</b></a>
       <nav id="crumbs" aria-label="Where you are">${crumbs.map(([name, href], i) => html`${i > 0 && html`<span>/</span>`}<a href=${href}>${line(name)}</a>`)}</nav>
       <form class="find" role="search" onSubmit=${search}><input ref=${find} aria-label="Find a queue, channel or client" placeholder="Find a queue, channel or client" autocomplete="off"/><kbd>/</kbd></form>
-      <span class="live ${error ? 'lost' : ''}" title="Figures come every 2 s"><i></i>${isForbidden(error) ? 'no right' : error ? 'no answer' : 'live'}</span>
+      <span class="live ${error ? 'lost' : ''}" title="Figures come every 2 s"><i></i>${isForbidden(error) ? 'no permission' : error ? 'no response' : 'live'}</span>
       <button class="quiet" type="button" onClick=${turn}>${theme === 'dark' ? 'Light' : 'Dark'}</button>
       ${session.user && html`<button class="quiet user" type="button" title="Log out" onClick=${leave}>${session.user}</button>`}</header>
     <nav class="side" aria-label="Pages and brokers">

@@ -31,12 +31,12 @@ function Letters({ cause, onTried }) {
         ${properties.map(p => html`<td class="short">${line(l.properties[p] ?? '')}</td>`)}<td class="num faint">${l.dead_letter?.count > 1 ? `${l.dead_letter.count - 1} times` : 'never'}</td></tr>`)}</tbody></table>
       ${data && !letters.length && html`<${Nothing}>None is left.</${Nothing}>`}${pager}</section>${letter && html`<${Message} message=${letter} store=${store}/>`}</div>
     ${manage && html`<div class="stack"><${Panel} title="Send them to ${line(where)} again">
-        <div class="sheet">${action.said}<p class="dim">Try one first, and see whether it comes back. Each letter moves in one step: none is lost, none is doubled.</p>
+        <div class="sheet">${action.said}<p class="dim">Try one first, and see whether it comes back. Each message moves atomically, without loss or duplicates.</p>
           <div class="state"><button type="button" class="btn main" disabled=${action.busy || !letters.length} onClick=${() => retry(all, n => `${plural(n, 'letter')} sent to ${where} again.`)}>Retry ${many}</button>
           ${letter && html`<button type="button" class="btn" disabled=${action.busy} onClick=${() => retry([{ from: letter.id, to: letter.id }], `One was sent to ${where} again.`)}>Try one</button>`}</div></div>
         <div class="sheet lined"><${Command} at=${cause.at} text=${`postroad dlq retry --queue ${word(cause.queue)} --filter ${word(filter)}`}/></div></${Panel}>
       <${Panel} title="Or"><${Move} store=${store} many=${many} busy=${action.busy} onMove=${forward}/>
-        <div class="sheet lined"><div class="buttons"><${Sure} label="Delete ${many}" question="Delete them for good?" yes="Delete" onYes=${remove}/></div></div></${Panel}></div>`}</div>`;
+        <div class="sheet lined"><div class="buttons"><${Sure} label="Delete ${many}" question="Delete them permanently?" yes="Delete" onYes=${remove}/></div></div></${Panel}></div>`}</div>`;
 }
 
 /** Each broker's dead-letter queue, and those that single queues have. */
@@ -52,9 +52,9 @@ export function Dead({ brokers }) {
   const causes = data.found.flatMap(({ at, queue, items }) => items.map(item => ({ at, queue, ...item }))).sort((a, b) => b.letters - a.letters);
   const total = data.found.reduce((n, page) => n + page.letters, 0), cause = causes.find(c => id(c) === picked) ?? causes[0], oldest = Math.min(...causes.map(c => c.first));
   const title = !total ? 'There are no dead letters.' : `${plural(total, 'dead letter')}, with ${plural(causes.length, 'cause')}.`;
-  return html`<${Head} title=${title} sub=${total ? `At ${plural(new Set(causes.map(c => c.at)).size, 'broker')}. The oldest died ${age(Date.now() - oldest)} ago.` : 'Messages come here that could not be delivered, with the reason.'}/>
+  return html`<${Head} title=${title} sub=${total ? `At ${plural(new Set(causes.map(c => c.at)).size, 'broker')}. The oldest died ${age(Date.now() - oldest)} ago.` : 'Undeliverable messages appear here, with the reason.'}/>
     <${Fault} error=${error}/>
-    ${causes.length > 0 && html`<section class="panel causes"><table><thead><tr><th class="num slim">Letters</th><th>Why</th><th>Was going to</th><th class="num">Latest</th></tr></thead><tbody>
+    ${causes.length > 0 && html`<section class="panel causes"><table><thead><tr><th class="num slim">Letters</th><th>Why</th><th>Original destination</th><th class="num">Latest</th></tr></thead><tbody>
       ${causes.map(c => html`<tr key=${id(c)} class=${c === cause ? 'picked' : ''} onClick=${() => pick(id(c))}><td class="num"><b>${count(c.letters)}</b></td><td><button type="button" class="row" aria-pressed=${c === cause}>${line(c.text)}</button><br/><span class="faint mono">${c.reason}</span></td>
         <td>${line(c.dest)} <span class="faint">at ${c.at}</span></td><td class="num">${ago(c.latest)}</td></tr>`)}</tbody></table></section>
     <${Letters} key=${id(cause)} cause=${cause} onTried=${again}/>`}`;

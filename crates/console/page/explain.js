@@ -19,7 +19,7 @@ const PARTS = { broker: 'Broker', queue: 'Queue', xmitq: 'Transmission queue' };
 function leads({ error, result, at }) {
   if (error) return `It leads nowhere: ${error.message}.`;
   if (result.place === 'remote') return `It leads to ${result.name} at ${result.broker}.`;
-  if (result.place === 'created-by-use') return `It leads to ${result.name} at ${at}, which first use makes.`;
+  if (result.place === 'created-by-use') return `It leads to ${result.name} at ${at}, which is auto-created.`;
   return `It leads to the ${result.place} ${result.name} at ${at}.`;
 }
 
@@ -47,7 +47,7 @@ function happened({ broker, found, history }) {
   const returns = new Map(found.flatMap(f => f.returns.map((r, i) => [`${i} ${r.time} ${r.client}`, r])));
   const returned = [...returns.values()].map(r => [r.time, html`<${Step} time=${r.time} colour="var(--warn-mark)">
     ${capital(line(r.client))} got it from <b>${line(r.store)}</b> and ${r.how}.</${Step}>`]);
-  const held = found.flatMap(f => f.held_by.map(client => html`<${Step}>${capital(line(client))} got it from <b>${line(f.name)}</b>. No answer yet.</${Step}>`));
+  const held = found.flatMap(f => f.held_by.map(client => html`<${Step}>${capital(line(client))} got it from <b>${line(f.name)}</b>. Not acknowledged yet.</${Step}>`));
   const passed = kinds => history.filter(h => kinds.test(h.what)).map(h => [h.time, html`<${Step} time=${h.time} colour=${h.failed ? 'var(--warn-mark)' : undefined}>${capital(line(h.text))}.</${Step}>`]);
   return [...passed(/sent|arrived/), ...[...stored, ...returned, ...passed(/forwarded|delivered|consumed/)].sort(([a], [b]) => a - b)].map(([, step]) => step).concat(held);
 }

@@ -41,8 +41,8 @@ function NewJoin({ draft, change, brokers, onDone }) {
       <${Field} label="Only events where"><textarea rows="2" spellcheck=${false} placeholder="region = 'IT'" value=${draft.filter} onInput=${e => set('filter')(e.target.value)}></textarea></${Field}>
       ${data && draft.filter.trim() && html`<p class="state dim"><${Mark} state=${data.matching ? 'done' : 'warn'}/>${count(data.matching)} of the last ${plural(data.tried, 'event')} match.</p>`}
       <div class="pair"><${Field} label="Begin with"><select value=${draft.start} onChange=${e => set('start')(e.target.value)}><option value="new">from now on</option><option value="all">all that is kept</option></select></${Field}>
-        <${Field} label="Further hops at most"><input class="text" type="number" min="0" max="255" value=${draft.max_hops} onInput=${e => set('max_hops')(e.target.value)}/></${Field}></div>
-      ${to.kind === 'queue' && html`<label class="check"><input type="checkbox" checked=${draft.archive} onChange=${e => set('archive')(e.target.checked)}/> Archive: record every arrival, repeated ones too</label>`}</div>
+        <${Field} label="Maximum further hops"><input class="text" type="number" min="0" max="255" value=${draft.max_hops} onInput=${e => set('max_hops')(e.target.value)}/></${Field}></div>
+      ${to.kind === 'queue' && html`<label class="check"><input type="checkbox" checked=${draft.archive} onChange=${e => set('archive')(e.target.checked)}/> Archive: record every arrival, including duplicates</label>`}</div>
     ${(data || error) && html`<div class="sheet lined"><h2>What will happen</h2><${Fault} error=${error}/>
       ${data && html`<p class="what"><${Mark} state="done"/><span>${data.rate ? `About ${plural(data.rate, 'event')} a second.` : 'Nothing arrives there now.'}</span></p>`}
       ${data?.consequences.map(c => html`<p class="what"><${Mark} state=${c.state}/><span>${c.text}</span></p>`)}</div>`}
@@ -58,7 +58,7 @@ function OneJoin({ join, onDone, onClose }) {
     <div class="sheet"><p class="said">What arrives in <b>${line(join.source)}</b> at ${at} also goes to <b>${line(join.destination)}</b>${join.archive ? ', every arrival' : ''}.</p>
       <p class="what"><${Mark} state=${join.state === 'running' ? 'info' : 'bad'}/><span>${join.state === 'running' ? `It runs: ${count(join.rate)} a second.` : `It is ${join.state}${join.reason && `: ${join.reason}`}. ${plural(join.lag_events, 'event')} behind.`}</span></p>
       <${Field} label="Only events where"><textarea rows="2" spellcheck=${false} value=${filter} onInput=${e => write(e.target.value)}></textarea></${Field}>
-      <${Field} label="Further hops at most"><input class="text" type="number" min="0" max="255" value=${hops} onInput=${e => set(e.target.value)}/></${Field}></div>
+      <${Field} label="Maximum further hops"><input class="text" type="number" min="0" max="255" value=${hops} onInput=${e => set(e.target.value)}/></${Field}></div>
     <dl class="lined"><dt>Forwarded</dt><dd>${count(join.forwarded_total)}</dd><dt>Filtered out</dt><dd>${count(join.filtered_total)}</dd><dt>There already</dt><dd>${count(join.duplicate_total)}</dd></dl>
     ${manage && html`<div class="sheet lined">${action.said}<div class="buttons"><button class="btn main" disabled=${action.busy}>Save</button>
       <button type="button" class="btn" onClick=${() => action.run(() => post(`${path}/${paused ? 'resume' : 'pause'}`, {}, at), paused ? 'It runs again.' : 'It is paused. Events wait for it.')}>${paused ? 'Resume' : 'Pause'}</button>

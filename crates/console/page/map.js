@@ -56,7 +56,7 @@ const short = name => { const text = line(name); return text.length > 13 ? `${te
 
 function Town({ broker: b, at, here }) {
   const state = b.activemq ? 'info' : b.answers ? b.state : 'bad', tint = state === 'info' ? 'var(--ink2)' : `var(--${state})`;
-  const says = b.activemq ? 'ActiveMQ, at least once' : !b.answers ? 'does not answer' : state !== 'info' && b.waits ? `${count(b.waits)} wait, ${age(b.oldest_ms)}` : `${count(b.in_rate)}/s in, ${count(b.out_rate)}/s out`;
+  const says = b.activemq ? 'ActiveMQ, at least once' : !b.answers ? 'does not respond' : state !== 'info' && b.waits ? `${count(b.waits)} wait, ${age(b.oldest_ms)}` : `${count(b.in_rate)}/s in, ${count(b.out_rate)}/s out`;
   return html`<a class="town ${here ? 'here' : ''}" href=${to.broker(b.name)}>
     <g transform="translate(${at.x - 82} ${at.y - 28})"><rect width="164" height="56" rx="7"/>
     <${Mark} state=${state} x="11" y="12"/><text class="name" x="29" y="22">${short(b.name)}</text>
@@ -91,7 +91,7 @@ export function WayMap({ network, ways }) {
 
 export function NetworkMap({ network }) {
   const { width, height, dots, spots, links } = layout(network);
-  const kinds = [['flow', 'messages', true], ['detour', 'the way round', links.some(l => l.detour)], ['still', 'waiting', links.some(l => l.state !== 'running')]];
+  const kinds = [['flow', 'messages', true], ['detour', 'detour', links.some(l => l.detour)], ['still', 'waiting', links.some(l => l.state !== 'running')]];
   return html`<div class="map"><svg viewBox="0 0 ${width} ${height}" role="group" aria-label="The network. The table below says the same.">
     ${dots ? links.map(l => html`<path class="thin ${l.state}" d=${path([spots[l.a], spots[l.b]])}/>`) : links.map(link => html`<${Link} key=${`${link.a} ${link.b}`} link=${link} spots=${spots}/>`)}
     ${network.brokers.map(b => html`<${dots ? Dot : Town} key=${b.name} broker=${b} at=${spots[b.name]} here=${b.name === network.name}/>`)}</svg>

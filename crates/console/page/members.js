@@ -28,6 +28,6 @@ export function Members({ at }) {
     <table><thead><tr><th>Member</th><th>Address</th><th>Version</th><th>Log</th><th class="num">Hand over</th></tr></thead><tbody>
     ${data.items.map(m => html`<tr key=${m.member}><td><span class="state"><${Dot} m=${m}/><span>Member ${m.member} ${ROLES[m.role]}</span></span></td>
       <td class="dim">${m.address}</td><td class="dim">${m.version ?? '–'}</td><td><${Progress} m=${m}/></td>
-      <td class="num">${manage && m.role === 'voter' && m.reached && html`<${Sure} quiet label="Let it lead" question="All clients reconnect." yes="Hand over" disabled=${busy} onYes=${() => lead(m)}/>`}</td></tr>`)}
+      <td class="num">${manage && m.role === 'voter' && m.reached && html`<${Sure} quiet label="Make it the leader" question="All clients reconnect." yes="Hand over" disabled=${busy} onYes=${() => lead(m)}/>`}</td></tr>`)}
     </tbody></table>${said}</${Panel}>`;
 }

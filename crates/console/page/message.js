@@ -91,7 +91,7 @@ export function Message({ message: m, store }) {
     ['Priority', String(m.priority)],
     ['Failed', m.delivery_count > 0 && plural(m.delivery_count, 'attempt')],
     ['State', m.in_delivery ? 'with a client' : 'stored'],
-    ['Died', dead && `${dated(dead.time)}, on its way to ${dead.dest}`],
+    ['Died', dead && `${dated(dead.time)}, addressed to ${dead.dest}`],
     ['Why', dead?.text],
   ];
   return html`<section class="panel message">

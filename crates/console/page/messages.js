@@ -193,7 +193,7 @@ export function Messages({ store, depth, newest, manage }) {
         <form class="filter" onSubmit=${submitting(() => [setContains(typedText), ticks.clear()])}>
           <input class="text" aria-label="Search bodies" placeholder="Search bodies" value=${typedText} onInput=${typing(setTypedText)}/></form>
         <span class="faint grow">${total}</span>
-        ${n > 0 && html`<${Sure} label="Delete ${many}" question="Delete ${plural(n, 'message')} for good?" yes="Delete" onYes=${remove} disabled=${action.busy}/>`}
+        ${n > 0 && html`<${Sure} label="Delete ${many}" question="Delete ${plural(n, 'message')} permanently?" yes="Delete" onYes=${remove} disabled=${action.busy}/>`}
       </header>
       <${Fault} error=${error}/>${action.said}
       ${messages.length > 0 && html`<${Rows} messages=${messages} picked=${message} onPick=${pick} ticks=${manage && ticks} isQueue=${isQueue}/>`}

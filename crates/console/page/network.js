@@ -25,7 +25,7 @@ const ORDER = { cut: 0, stopped: 1 };
 export function linkState(link) {
   if (link.state === 'stopped') return 'stopped';
   if (link.state === 'cut') return link.next_call_in_ms ? `cut, tries again in ${age(link.next_call_in_ms)}` : 'cut';
-  return link.detour ? `flows, on the way round ${link.detour.join(' – ')}` : 'flows';
+  return link.detour ? `flows, by the detour ${link.detour.join(' – ')}` : 'flows';
 }
 
 function Links({ links }) {

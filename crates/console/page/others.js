@@ -11,8 +11,8 @@ export function ClientTable({ brokers, wanted = '', limit = 50 }) {
   const { data, error, again } = useLive(() => askAll(brokers, path), `${brokers} ${path}`), action = useAction(again), { manage } = useRights();
   const clients = (data?.found ?? []).flatMap(({ at, items }) => items.map(item => ({ at, ...item }))), rank = { bad: 2, warn: 1, info: 0 };
   clients.sort((a, b) => rank[b.state] - rank[a.state] || b.held_ms - a.held_ms || b.rate - a.rate);
-  const close = c => action.run(() => ask(`/clients/${c.id}`, { at: c.at, method: 'DELETE' }), `The connection of ${c.name} is closed. What it held goes to others.`);
-  return html`<section class="panel">${action.said}<${Fault} error=${error}/><table><thead><tr><th>Client</th><th class="wide">User</th><th class="wide">From</th><th>Broker</th><th class="wide">Does</th><th class="num wide">Messages /s</th><th class="wide">Last 2 min</th><th class="num">Unacked</th><th class="num">Oldest</th><th class="why">Why it needs a look</th><th><span class="unseen">What to do</span></th></tr></thead><tbody>
+  const close = c => action.run(() => ask(`/clients/${c.id}`, { at: c.at, method: 'DELETE' }), `The connection of ${c.name} is closed. Its unacknowledged messages are redelivered.`);
+  return html`<section class="panel">${action.said}<${Fault} error=${error}/><table><thead><tr><th>Client</th><th class="wide">User</th><th class="wide">From</th><th>Broker</th><th class="wide">Does</th><th class="num wide">Messages /s</th><th class="wide">Last 2 min</th><th class="num">Unacked</th><th class="num">Oldest</th><th class="why">Why it needs attention</th><th><span class="unseen">What to do</span></th></tr></thead><tbody>
     ${clients.slice(0, 200).map(c => html`<tr key=${`${c.at} ${c.id}`}><td class="short"><b>${line(c.name)}</b></td><td class="wide">${line(c.user)}</td><td class="dim wide">${c.address}${c.protocol && html`<br/>${c.protocol}`}</td><td>${c.at}</td><td class="does wide">${line(c.does) || html`<span class="faint">nothing</span>`}</td><td class="num wide">${count(c.rate)}</td>
       <td class="wide"><${Spark} samples=${c.samples} width=${60} height=${16} tone=${tone(c.state)}/></td><td class="num">${count(c.holds)}</td><td class="num ${c.state === 'info' ? '' : c.state}">${c.holds ? age(c.held_ms) : ''}</td>
       <td class="wraps">${c.why && html`<${State} state=${c.state}>${c.why}</${State}>`}</td><td class="num">${manage && html`<${Sure} label="Close" quiet question="Close it?" yes="Close" onYes=${() => close(c)}/>`}</td></tr>`)}</tbody></table>
@@ -21,8 +21,8 @@ export function ClientTable({ brokers, wanted = '', limit = 50 }) {
 
 export function Clients({ brokers, network }) {
   const [wanted, want] = useState(''), total = network?.brokers.reduce((n, b) => n + (b.answers ? b.clients : 0), 0), stuck = network?.alarms.filter(a => a.noun === 'client').length;
-  const look = stuck ? ` ${stuck === 1 ? 'One needs' : `${count(stuck)} need`} a look.` : '';
-  return html`<${Head} title=${total == null ? 'Clients' : `${plural(total, 'client')} ${total === 1 ? 'is' : 'are'} connected.${look}`} sub="Those that hold messages without answering come first.">
+  const look = stuck ? ` ${stuck === 1 ? 'One needs' : `${count(stuck)} need`} attention.` : '';
+  return html`<${Head} title=${total == null ? 'Clients' : `${plural(total, 'client')} ${total === 1 ? 'is' : 'are'} connected.${look}`} sub="Clients that hold unacknowledged messages come first.">
     <input class="text find-here" aria-label="Name, user or address" placeholder="Name, user or address" value=${wanted} onInput=${e => want(e.target.value)}/></${Head}><${ClientTable} brokers=${brokers} wanted=${wanted}/>`;
 }
 
@@ -45,10 +45,10 @@ export function Configuration({ at, brokers }) {
   const others = [...(data?.settings ?? []).map(c => `${c.setting} is ${written(c.from)}, and the file says ${written(c.to)}.`), ...(data?.needs_restart ?? []).map(part => `${part} has changed, and needs a restart.`)], n = items.length + others.length;
   const title = !data ? 'Configuration' : !data.file ? `${at} runs without a file.` : !n && !refused.length ? `${at} runs as its file says.` : `${plural(n || refused.length, 'setting')} of ${at} ${(n || refused.length) === 1 ? 'runs' : 'run'} differently from its file.`;
   const restore = d => action.run(() => ask(`/${PLURALS[d.noun]}/${segment(d.name)}`, { at, method: 'PATCH', body: { [d.setting]: d.file } }), `${d.setting} of ${d.name} is as the file says.`);
-  const reload = () => action.run(() => post('/config/reload', {}, at), done => [`Read again: ${plural(done.created.length, 'thing')} made, ${plural(done.changed.length, 'setting')} changed, ${done.deleted.length} deleted.`, done.refused.length && `${plural(done.refused.length, 'change was', 'changes were')} refused.`, done.needs_restart.length && `These need a restart: ${done.needs_restart.join(', ')}.`].filter(Boolean).join(' '));
-  return html`<${Head} title=${title} sub="What operators change lasts over a restart, until the file itself says something new.">
+  const reload = () => action.run(() => post('/config/reload', {}, at), done => [`Reloaded: ${plural(done.created.length, 'definition')} created, ${plural(done.changed.length, 'setting')} changed, ${done.deleted.length} deleted.`, done.refused.length && `${plural(done.refused.length, 'change was', 'changes were')} refused.`, done.needs_restart.length && `These need a restart: ${done.needs_restart.join(', ')}.`].filter(Boolean).join(' '));
+  return html`<${Head} title=${title} sub="Run-time changes survive a restart, until the same setting changes in the file.">
       <${BrokerChoice} page="config" at=${at} brokers=${brokers}/>
-      ${manage && data?.file && html`<button type="button" class="btn" disabled=${action.busy} onClick=${reload}>Read the file again</button>`}</${Head}><${Fault} error=${error}/>${action.said}
+      ${manage && data?.file && html`<button type="button" class="btn" disabled=${action.busy} onClick=${reload}>Reload the file</button>`}</${Head}><${Fault} error=${error}/>${action.said}
     <div class="stack">${items.length > 0 && html`<section class="panel"><table class="diff"><thead><tr><th>Setting</th><th>In the file</th><th>Running</th><th><span class="unseen">What to do</span></th></tr></thead><tbody>
       ${items.map(d => html`<tr key=${`${d.noun} ${d.name} ${d.setting}`}><td><b>${d.noun} ${line(d.name)}</b><br/><code class="dim">${d.setting ?? 'all of it'}</code></td><td><code>${written(d.file)}</code>${d.line && html`<br/><span class="faint">line ${d.line}</span>`}</td><td><code><mark>${d.setting ? written(d.runs) : d.runs}</mark></code></td>
         <td class="num">${manage && d.setting && PLURALS[d.noun] && html`<button type="button" class="btn" disabled=${action.busy} onClick=${() => restore(d)}>Take the file's</button>`}</td></tr>`)}</tbody></table></section>`}
@@ -77,5 +77,5 @@ export function Login({ onDone }) {
   return html`<main id="main" class="login"><form class="panel" onSubmit=${log}><header><h1>Postroad</h1></header><div class="sheet"><${Field} label="User"><input class="text" name="user" required autofocus autocomplete="username"/></${Field}>
     <${Field} label="Password"><input class="text" name="password" type="password" autocomplete="current-password"/></${Field}>${action.said}<button class="btn main" disabled=${action.busy}>Log in</button>
     ${offered && html`<button class="btn" type="button" disabled=${company.busy} onClick=${leave}>Use your company account</button>${company.said}`}
-    ${offered && failed && html`<p class="fault" role="alert">The company login failed. The broker's log says why.</p>`}</div></form></main>`;
+    ${offered && failed && html`<p class="fault" role="alert">Single sign-on failed. The broker's log says why.</p>`}</div></form></main>`;
 }

@@ -126,7 +126,7 @@ function Deleted() {
     ['Name', (s) => `${s.kind} ${line(s.name)}`],
     ['Messages', (s) => count(s.messages), 'num'],
     ['Kept until', (s) => clock(s.until)],
-    ['', (s) => html`<${Plain} label="Bring it back" onClick=${() => undelete(s)}/>`, 'num'],
+    ['', (s) => html`<${Plain} label="Restore" onClick=${() => undelete(s)}/>`, 'num'],
   ];
   return (
     data &&

@@ -81,7 +81,7 @@ export const SubscriberLists = (props) =>
 /** @param {{at: string, brokers: string[]}} props */
 export function Subscribers({ at, brokers }) {
   const [typed, setTyped] = useState('');
-  return html`<${Head} title="Subscribers of ${at}" sub="Events wait for a durable subscriber while it is away.">
+  return html`<${Head} title="Subscribers of ${at}" sub="Events wait for a durable subscriber while it is offline.">
       <${Search} label="Name, client or channel" value=${typed} onChange=${setTyped}/>
       <${BrokerChoice} page="subscribers" at=${at} brokers=${brokers}/></${Head}>
     <${SubscriberLists} at=${at} wanted=${useRested(typed)}/>`;

@@ -115,7 +115,7 @@ function Invite({ at, onClose }) {
     <div class="sheet settings">
       <${Field} label="Its name"><input class="text" required value=${broker} onInput=${typing(setBroker)}/></${Field}>
       <${Field} label="The address at which it reaches ${at}"><input class="text" placeholder="that of the AMQP listener" value=${address} onInput=${typing(setAddress)}/></${Field}>
-      <fieldset><legend>Its rights here</legend>${NEIGHBOUR_RIGHTS(allow, setAllow)}</fieldset></div>
+      <fieldset><legend>Its permissions here</legend>${NEIGHBOUR_RIGHTS(allow, setAllow)}</fieldset></div>
     <div class="sheet lined">${action.said}
       ${
         made &&
@@ -133,10 +133,10 @@ function Accept({ at, onClose }) {
   const [made, setMade] = useState(/** @type {Link | undefined} */ (undefined));
   const action = useAction(setMade);
   const accept = () => post('/invitations/accept', { invitation: invitation.trim(), allow: words(allow) }, at);
-  return html`<${Sheet} title="Accept an invitation at ${at}" onClose=${onClose} onSubmit=${() => action.run(accept, 'The link is made.')}>
+  return html`<${Sheet} title="Accept an invitation at ${at}" onClose=${onClose} onSubmit=${() => action.run(accept, 'The link is created.')}>
     <div class="sheet">
       <${Field} label="Invitation"><textarea rows="3" required placeholder="prl1.…" value=${invitation} onInput=${typing(setInvitation)}></textarea></${Field}>
-      <fieldset><legend>Rights of the other broker here</legend>${NEIGHBOUR_RIGHTS(allow, setAllow)}</fieldset></div>
+      <fieldset><legend>Permissions of the other broker here</legend>${NEIGHBOUR_RIGHTS(allow, setAllow)}</fieldset></div>
     <div class="sheet lined">${action.said}<${Warnings} warnings=${made?.warnings}/>
       <div class="buttons"><button class="btn main" disabled=${action.busy}>Accept</button></div></div>
   </${Sheet}>`;
@@ -154,7 +154,7 @@ export function Links({ at, brokers }) {
     ['Forwarded', (link) => count(link.forwarded_total), 'num'],
     ['Reason', (link) => shown(link.reason || link.warning)],
   ];
-  return html`<${Head} title="Links of ${at}" sub="One broker invites, the other accepts: that makes the link and its login.">
+  return html`<${Head} title="Links of ${at}" sub="One broker invites, the other accepts: that creates the link and its credentials.">
       <${BrokerChoice} page="links" at=${at} brokers=${brokers}/>
       ${
         manage &&
@@ -181,7 +181,7 @@ export function Topics({ at, brokers }) {
     column('Subscribe', 'subscribe'),
     column('Scope', 'scope'),
   ];
-  return html`<${Head} title="Topics of ${at}" sub="A topic needs no definition. One with a definition gives settings and rights to its branch.">
+  return html`<${Head} title="Topics of ${at}" sub="A topic needs no definition. One with a definition gives settings and permissions to its subtopics.">
       <${BrokerChoice} page="topics" at=${at} brokers=${brokers}/></${Head}>
     <${Things} kind=${TOPIC} at=${at} title="Topics" empty="There is none yet." columns=${columns}/>`;
 }
@@ -203,17 +203,17 @@ export function Users({ at, brokers }) {
   const [given, give] = useState(/** @type {Record<string, string> | undefined} */ (undefined));
   /** @param {{name: string}} user */
   const actions = ({ name }) =>
-    html`<${Plain} label="Give rights" onClick=${() => give({ name: `${name}-${Date.now().toString(36)}`, who: `user:${name}` })}/>`;
+    html`<${Plain} label="Grant permissions" onClick=${() => give({ name: `${name}-${Date.now().toString(36)}`, who: `user:${name}` })}/>`;
   /** @param {Authority} entry */
   const subject = ({ queue, topic }) => line(queue ? `queue ${queue}` : topic ? `topic ${topic}` : 'the whole broker');
   const isOpen = at === session.broker && session.open;
   const sub = isOpen
-    ? 'This broker asks for no login: these count once it is secured.'
-    : 'An authority says who may do what, and where.';
-  return html`<${Head} title="Users and rights of ${at}" sub=${sub}><${BrokerChoice} page="users" at=${at} brokers=${brokers}/></${Head}>
+    ? 'This broker requires no authentication: these apply once it is secured.'
+    : 'An authority is an ACL entry: it grants or denies permissions.';
+  return html`<${Head} title="Users and permissions of ${at}" sub=${sub}><${BrokerChoice} page="users" at=${at} brokers=${brokers}/></${Head}>
     <div class="stack">
       <${Things} kind=${USER} at=${at} title="Users" empty="There is none yet." actions=${actions}
-        columns=${[column('Groups', 'groups'), column('Login of brokers', 'brokers')]}/>
+        columns=${[column('Groups', 'groups'), column('Brokers that may use it', 'brokers')]}/>
       <${Things} key=${given?.name} kind=${AUTHORITY} at=${at} title="Authorities" empty="There is none yet." given=${given}
         columns=${[column('For', 'who'), ['On', subject], column('Allows', 'allow'), column('Denies', 'deny')]}/></div>`;
 }
