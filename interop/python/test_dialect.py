@@ -193,7 +193,7 @@ def test_composites_are_whole_and_duplicate_ids_outlive_a_crash(make_broker):
     assert {frame.headers["destination"] for frame in frames} == {"/queue/a", "/queue/b"}
     program.do("ACK", id=frames[1].headers["ack"])
     assert broker.depths("queue:a", "queue:b") == [0, 0]
-    proves("DIA-3", "DUP-12")
+    proves("DIA-3", "DUP-13")
 
 
 def test_a_delayed_publication_is_retained_when_it_is_due(make_broker):

@@ -14,6 +14,7 @@ DOCS = ROOT / "docs"
 PAGES = sorted(page for page in DOCS.rglob("*.md") if page.parent.name != "reference")
 # The commands of these two build the project, and run its tests and benchmarks.
 TASKS = [page for page in PAGES if "```sh" in page.read_text() and page.name not in ("benchmarks.md", "jms.md")]
+TASKS.append(DOCS / "reference" / "rest.md")
 
 
 def test_the_order_flow_of_a_newcomer(tmp_path):

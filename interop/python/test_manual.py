@@ -99,7 +99,7 @@ def test_the_contents_list_every_page():
 
 
 def test_flags_exist():
-    known = set(re.findall(r"--[a-z-]+", offers.manual("commands")))
+    known = set(re.findall(r"--[a-z-]+", "".join(offers.helps().values())))
     assert [(page, flag) for page, flag in named(r"^--[a-z-]+") if flag not in known] == []
 
 
@@ -115,8 +115,7 @@ def test_settings_exist(settings):
     # A name without its table may also be a member of a JSON answer, or a metric.
     known = {word for pair in settings for word in pair}
     known |= set(re.findall(r"\w+", offers.manual("metrics") + " ".join(offers.first_cells(offers.manual("settings")))))
-    # Keys before the first table, and members of an exported message.
-    known |= set(re.findall(r"'(\w+) = ", offers.manual("settings")))
+    # Members of an exported message.
     known |= set(re.findall(r'"(\w+)"', (ROOT / "crates/postroad/src/commands/clients/json_line.rs").read_text()))
     known |= {f"{name}_sum" for name in known}
     known |= set(re.findall(r"pub (\w+):", sources("api/src")))
@@ -131,9 +130,25 @@ def test_examples_of_the_file_have_known_keys(tmp_path):
         assert re.findall("UNKNOWN_KEY|NOT_SUPPORTED|SYNTAX|BAD_VALUE", check(tmp_path, code)) == [], (page, code)
 
 
-def test_every_setting_is_described(settings):
-    words = set(re.findall(r"\w+", "".join(page.read_text() for page in [*MANUAL, REFERENCE / "settings.md"])))
-    assert sorted(pair for pair in settings if pair[1] not in words) == []
+def test_every_setting_has_a_row_in_the_reference(settings):
+    rows = {heading.strip("`[]"): set(offers.first_cells(text)) for heading, text in offers.sections(offers.manual("settings"))}
+    inherited = rows["queue"] | rows["channel"] | rows["channel.named_object"]
+    rows |= {"template": rows["queue"], "policy": rows["policy"] | inherited, "defaults.named_object": rows["channel.named_object"]}
+    rows |= {f"defaults.{table}": rows[table] for table in ("queue", "channel")}
+    # The page's introduction describes the name of a definition. A key may also be a table with rows of its own.
+    missing = [pair for pair in settings if pair[1] not in {"name", *rows.get(pair[0], ())} and ".".join(pair) not in rows]
+    assert len(settings) > 300 and sorted(missing) == []
+
+
+def test_every_option_is_in_the_reference():
+    """An option has a row under its command, a command above it or the common options, or it is a setting."""
+    page = dict(offers.sections(offers.manual("commands")))
+    settings = {"--" + name.replace("_", "-") for name in offers.first_cells(offers.manual("settings"))}
+    for command, text in offers.helps().items():
+        above = [rows for heading, rows in page.items() if f"{command} ".startswith(f"{heading} ")]
+        known = set(re.findall(r"--[\w-]+", "".join([page["Common options"], *above])))
+        known |= settings if "It takes the settings of" in page[command] else set()
+        assert set(re.findall(r"^ {2,6}(?:-\w, )?(--[\w-]+)", text, re.MULTILINE)) <= known, command
 
 
 def test_troubleshooting_has_every_alarm():

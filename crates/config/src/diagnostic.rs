@@ -170,11 +170,13 @@ impl std::error::Error for Report {}
 pub(crate) struct Sink<'t> {
     pub(crate) source: Source<'t>,
     found: RefCell<Vec<(Span, Diagnostic)>>,
+    /// The keys that the readers ask for. They are collected only for the reference.
+    pub(crate) declared: Option<RefCell<Vec<crate::reference::Declared>>>,
 }
 
 impl<'t> Sink<'t> {
     pub(crate) fn new(source: Source<'t>) -> Self {
-        Self { source, found: RefCell::default() }
+        Self { source, found: RefCell::default(), declared: None }
     }
 
     pub(crate) fn error(&self, code: Code, at: Span, message: impl Into<String>, advice: impl Into<String>) {

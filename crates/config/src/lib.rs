@@ -26,6 +26,8 @@ mod names;
 mod preset;
 mod proxy;
 mod read;
+pub mod reference;
+mod restart;
 mod save;
 mod secrets;
 mod source;

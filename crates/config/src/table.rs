@@ -1,10 +1,11 @@
 //! Reading one TOML table key by key: types, ranges, unknown keys, all faults reported at once.
 
 use crate::diagnostic::Sink;
+use crate::reference::Declared;
 use crate::source::{Located, Span, offset_in_string};
 use crate::value::{self, quote};
 use crate::variables::OPEN;
-use postroad_model::fields::{self, Bounds, Fault, Kind, Members, Settings};
+use postroad_model::fields::{self, Bounds, Fault, Kind, Members, Settings, Word};
 use postroad_model::refusal::Code;
 use postroad_model::suggest;
 use postroad_selector::Selector;
@@ -90,6 +91,19 @@ impl<'t> Table<'t> {
         Some(value)
     }
 
+    /// Records the type of a key for the reference. A later call for the same key refines an earlier one.
+    pub(crate) fn declare(&self, key: &'static str, kind: impl FnOnce() -> Kind) {
+        if let Some(declared) = &self.sink.declared {
+            declared.borrow_mut().push(Declared { table: self.title.clone(), key, kind: kind() });
+        }
+    }
+
+    /// Records that a key takes one of these words.
+    pub(crate) fn declare_words(&self, key: &'static str, words: &[&str]) {
+        let word = |word: &&str| Word { word: (*word).to_owned(), help: String::new() };
+        self.declare(key, || Kind::Word(words.iter().map(word).collect()));
+    }
+
     /// The text of a string in which variables were replaced. It may stand for a number, true or false.
     fn expanded<'v>(&self, written: &'v Spanned<DeValue<'_>>) -> Option<&'v str> {
         let had_variable = self.sink.source.slice(written.span().into()).contains(OPEN);
@@ -118,6 +132,7 @@ impl<'t> Table<'t> {
 
     /// A text.
     pub(crate) fn text(&mut self, key: &'static str) -> Option<Located<String>> {
+        self.declare(key, || Kind::Text);
         let written = self.get(key)?;
         match written.get_ref() {
             DeValue::String(text) => Some(Located { value: text.to_string(), span: written.span().into() }),
@@ -130,6 +145,7 @@ impl<'t> Table<'t> {
 
     /// `true` or `false`.
     pub(crate) fn boolean(&mut self, key: &'static str) -> Option<bool> {
+        self.declare(key, || Kind::Boolean);
         let written = self.get(key)?;
         let value = written.get_ref().as_bool().or_else(|| self.expanded(written)?.parse().ok());
         if value.is_none() {
@@ -156,6 +172,8 @@ impl<'t> Table<'t> {
     where
         T: TryFrom<i128> + PartialOrd + std::fmt::Display,
     {
+        let bound = |bound: &T| bound.to_string().parse().unwrap_or_default();
+        self.declare(key, || Kind::Whole(Bounds { least: bound(range.start()), most: bound(range.end()) }));
         let written = self.get(key)?;
         let (wide, number) = match (written.get_ref().as_integer(), self.expanded(written)) {
             (Some(number), _) => {
@@ -189,6 +207,7 @@ impl<'t> Table<'t> {
     }
 
     fn quantity(&mut self, key: &'static str, kind: &Kind) -> Option<u64> {
+        self.declare(key, || kind.clone());
         let written = self.get(key)?;
         let written = json(written.get_ref());
         match kind.take(&written) {
@@ -302,7 +321,9 @@ impl<'t> Table<'t> {
 
     /// A word of an enumeration, `-` and `_` alike.
     pub(crate) fn word<T: DeserializeOwned>(&mut self, key: &'static str) -> Option<T> {
-        let text = self.text(key)?;
+        let text = self.text(key);
+        self.declare_words(key, value::words::<T>());
+        let text = text?;
         match value::word(&text.value) {
             Ok(value) => Some(value),
             Err(words) => {
@@ -319,6 +340,7 @@ impl<'t> Table<'t> {
 
     /// A list of texts, or one text alone.
     pub(crate) fn texts(&mut self, key: &'static str) -> Option<Vec<Located<String>>> {
+        self.declare(key, || Kind::Texts);
         let written = self.get(key)?;
         let items: &[Spanned<DeValue<'_>>] = match written.get_ref() {
             DeValue::Array(items) => items.as_ref(),

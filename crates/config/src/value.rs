@@ -11,6 +11,11 @@ pub(crate) fn word<T: DeserializeOwned>(text: &str) -> Result<T, &'static [&'sta
     T::deserialize(de::value::StrDeserializer::<WordError>::new(&plain)).map_err(|error| error.expected)
 }
 
+/// All words of an enumeration.
+pub(crate) fn words<T: DeserializeOwned>() -> &'static [&'static str] {
+    word::<T>("").err().unwrap_or_default()
+}
+
 /// Text in quotes with everything escaped that a terminal would not show as itself, shortened if long.
 pub(crate) fn quote(text: &str) -> String {
     const SHOWN: usize = 80;

@@ -15,7 +15,7 @@ use postroad_amqp_codec::message::{
 };
 use postroad_amqp_codec::{DecodeError, Encode, Reader, Symbol, Value};
 
-/// The beginning of an [`Incoming::message_id`] that is made of Artemis' property `_AMQ_DUPL_ID`. Every store recognises it (DUP-12).
+/// The beginning of an [`Incoming::message_id`] that is made of Artemis' property `_AMQ_DUPL_ID`. Every store recognises it (DUP-13).
 pub const DUPLICATE_ID: &str = "_AMQ_DUPL_ID=";
 
 /// The annotation of a message whose protocol has only texts for properties. Selectors read numbers and truth values in them.

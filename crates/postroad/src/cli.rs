@@ -23,19 +23,19 @@ const ABOUT: &str = "Postroad, a federated message broker";
 const AFTER_HELP: &str = "\
 Environment:
   POSTROAD_URL       The broker: http://HOST[:8161] for all commands, or
-                     amqp://HOST[:5672] for those of clients. With TLS:
+                     amqp://HOST[:5672] for messaging commands. With TLS:
                      https:// and amqps://.
-  POSTROAD_CA        With TLS: the authority of the broker's certificate, a
-                     PEM file; else the system's authorities count.
+  POSTROAD_CA        CA certificates (PEM) used to verify the broker. The
+                     default is the system's.
   POSTROAD_USER      The user to log in as, and
-  POSTROAD_PASSWORD  the password, where the broker has users.
+  POSTROAD_PASSWORD  the password, if the broker requires authentication.
   POSTROAD_TLS_CERT  A client certificate to log in with instead, and
   POSTROAD_TLS_KEY   its private key: PEM files.
   POSTROAD_CONFIG    The configuration file of 'serve'.
   POSTROAD_LISTEN    For 'serve' without a file: the URLs of --listen, with
                      commas between them.
-  POSTROAD_LOG       What 'serve' logs: error, warn, info, debug or trace, also
-                     by part: info,postroad_server=debug.
+  POSTROAD_LOG       Log level of 'serve': error, warn, info, debug or trace,
+                     also per module: info,postroad_server=debug.
 
 Exit codes: 0 done, 1 refused or failed, 2 bad usage, 3 broker not reached.
 
@@ -43,7 +43,7 @@ Examples:
   postroad serve                      a broker to try, on this machine only
   postroad channel create orders      a stored stream
   postroad join create orders audit   what arrives in orders goes to audit too
-  postroad queue list --json          for programs";
+  postroad queue list --json          for scripts";
 
 /// The whole command line.
 #[derive(Debug, Parser)]
@@ -67,7 +67,7 @@ enum Command {
     Operators(Box<OperatorCommand>),
     #[command(flatten)]
     Clients(Box<ClientCommand>),
-    /// Start a small network of real brokers on free ports, run clients over it, and show what happened
+    /// Run a demonstration with real brokers and clients on free local ports
     ///
     /// Example: postroad demo joins
     Demo {
@@ -75,15 +75,15 @@ enum Command {
         what: Demo,
     },
     Manual(ManualCommand),
-    /// Go on alone with the last disk of a cluster, when all other members are lost
+    /// Continue as a single broker from the last surviving member of a cluster
     ///
-    /// Run it where 'postroad serve' ran, while that does not run. Messages that only the other members had are lost. The
-    /// others join again with empty folders.
+    /// Run it where 'postroad serve' ran, with the broker stopped. Messages that only the other members had are lost. The other
+    /// members rejoin with empty data directories.
     Recover {
         /// The configuration file
         #[arg(long, value_name = "FILE", env = "POSTROAD_CONFIG")]
         config: Option<PathBuf>,
-        /// The data folder; overrides the configuration
+        /// The data directory; overrides the configuration
         #[arg(long, value_name = "DIR")]
         data_dir: Option<PathBuf>,
         #[command(flatten)]
@@ -98,10 +98,10 @@ enum Command {
     },
 }
 
-/// Run a broker until it is told to stop (SIGINT, SIGTERM)
+/// Run a broker until SIGINT or SIGTERM
 ///
-/// Without a configuration file it listens on this machine only (AMQP 5672, MQTT 1883, OpenWire 61616, HTTP 8161), lets
-/// everybody in, and makes queues and channels when they are first used. For production, begin with 'postroad init'.
+/// Without a configuration file, the broker listens on this machine only (AMQP 5672, MQTT 1883, OpenWire 61616, HTTP 8161),
+/// requires no authentication, and auto-creates queues and channels. For production, start with 'postroad init'.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -118,13 +118,13 @@ struct ServeCommand {
     /// The configuration file
     #[arg(long, value_name = "FILE", env = "POSTROAD_CONFIG")]
     config: Option<PathBuf>,
-    /// Where everything is stored that must survive a restart; overrides the configuration
+    /// The data directory; overrides the configuration
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
     /// The broker's name, which must be unique in a network; overrides the configuration
     #[arg(long, value_name = "NAME")]
     name: Option<String>,
-    /// Where to listen: amqp://HOST:PORT, or the same with mqtt, stomp, openwire or http; with TLS amqps:// and so on; repeatable.
+    /// A listener: amqp://HOST:PORT, or the same with mqtt, stomp, openwire or http; with TLS amqps:// and so on; repeatable.
     /// Replaces the listeners of the configuration
     #[arg(long, value_name = "URL", value_parser = Listener::of_url)]
     listen: Vec<Listener>,
@@ -134,22 +134,22 @@ struct ServeCommand {
     /// Without a file: start with the settings of 'postroad init' (standard), or behave like a stock ActiveMQ (activemq)
     #[arg(long, value_name = "standard|activemq", env = "POSTROAD_PRESET", conflicts_with = "config")]
     preset: Option<Preset>,
-    /// Without a file: require logins, and define this administrator
+    /// Without a file: require authentication, and define this administrator
     #[arg(long, value_name = "NAME", env = "POSTROAD_ADMIN_USER", conflicts_with_all = ["config", "without_logins"])]
     #[arg(
-        long_help = "Without a file: require logins, and define this administrator. The password is in POSTROAD_ADMIN_PASSWORD"
+        long_help = "Without a file: require authentication, and define this administrator. The password is in POSTROAD_ADMIN_PASSWORD"
     )]
     admin_user: Option<String>,
-    /// Join the cluster that this broker belongs to, or found one with it: HOST, HOST:PORT of its HTTP listener, or a URL
+    /// Join the cluster of this broker, or form one with it: HOST, HOST:PORT of its HTTP listener, or a URL
     #[arg(long, value_name = "HOST", value_delimiter = ',')]
     join: Vec<String>,
-    /// Let other machines connect without a login; for closed networks only
+    /// Let other machines connect without authentication; for closed networks only
     #[arg(long)]
     allow_open_remote: bool,
-    /// Serve only operators, over HTTP: no clients and no links. For 'postroad drain'
+    /// Serve only the management API: no clients and no links. For 'postroad drain'
     #[arg(long, conflicts_with = "join")]
     isolated: bool,
-    /// Open data that last ran with logins without its configuration file, to everybody on this machine
+    /// Open a data directory that last ran with authentication without its configuration file. Every local user gets full access
     #[arg(long)]
     without_logins: bool,
     /// Write each line of the log as a JSON object; overrides the configuration
@@ -176,10 +176,10 @@ const GROUPS: [(&str, &str); 7] = [
         "Queues, channels and topics",
         "queue channel topic policy join named-object subscription stream template dlq undelete",
     ),
-    ("Clients and rights", "client transaction user authority certificate"),
+    ("Clients and permissions", "client transaction user authority certificate"),
     ("Networks of brokers", "link bridge net broker interest alias remote broker-alias explain"),
     ("Data", "backup restore recover upgrade journal import drain"),
-    ("This program", "context manual completions"),
+    ("Tools", "context manual completions"),
 ];
 
 /// The whole command line, with the commands of its help in groups.

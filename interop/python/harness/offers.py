@@ -1,5 +1,6 @@
 """Lists what a program offers to other programs: commands, flags, routes, JSON members, settings, codes, metrics and annotations."""
 
+import functools
 import re
 import subprocess
 
@@ -35,9 +36,16 @@ def first_cells(text):
     return re.findall(r"^\| `([^`]+)` \|", text, re.MULTILINE)
 
 
+@functools.cache
+def helps() -> dict[str, str]:
+    """The text of `--help` for each command of the manual, which itself describes shared options only once."""
+    commands = [heading for heading, _ in sections(manual("commands")) if heading.startswith("postroad")]
+    return {command: subprocess.check_output([BINARY, *command.split()[1:], "--help"], text=True) for command in commands}
+
+
 def of_manual():
     """The offers that the program's own manual names."""
-    for command, text in sections(manual("commands")):
+    for command, text in helps().items():
         yield f"command {command}"
         for flags in re.findall(r"^ {2,6}((?:-\w, )?--[\w-]+)", text, re.MULTILINE):
             yield from (f"flag {command} {flag}" for flag in flags.split(", "))

@@ -12,7 +12,7 @@ use crate::value::quote;
 use postroad_model::address::Address;
 use postroad_model::compatibility::Compatibility;
 use postroad_model::definition::names_people;
-use postroad_model::fields::Fault;
+use postroad_model::fields::{Bounds, Fault, Kind};
 use postroad_model::name;
 use postroad_model::refusal::Code;
 use postroad_model::settings::{
@@ -85,6 +85,7 @@ pub(super) fn broker(mut table: Table<'_>, config: &mut Config) {
 /// Reads `compatibility`. A version without quotes is a likely mistake, so its error also lists the allowed values.
 fn compatibility(table: &mut Table<'_>) -> Option<Compatibility> {
     const KEY: &str = "compatibility";
+    table.declare_words(KEY, &Compatibility::ALL.map(Compatibility::as_str));
     let written = table.get(KEY)?;
     let text = written.get_ref().as_str();
     let found = Compatibility::ALL.into_iter().find(|value| text == Some(value.as_str()));
@@ -350,7 +351,9 @@ pub(super) fn dead_letter_rule(mut table: Table<'_>) -> Option<DeadLetterRule> {
 }
 
 pub(super) fn at_least_one(table: &mut Table<'_>, key: &'static str) -> Option<u64> {
-    let duration = table.duration(key)?;
+    let duration = table.duration(key);
+    table.declare(key, || Kind::Duration { unit: 1, bounds: Bounds { least: 1, most: u64::MAX.into() } });
+    let duration = duration?;
     if duration == 0 {
         let at = table.place(key);
         table.bad_value(key, at, "can't be 0", "write how long to wait, such as \"30s\"");

@@ -4,7 +4,7 @@ use super::Defined;
 use crate::config::{Listener, ListenerOptions, Protocol};
 use crate::source::Located;
 use crate::table::Table;
-use crate::value::{quote, word};
+use crate::value::{quote, word, words};
 use ipnet::IpNet;
 use postroad_model::refusal::Code;
 use std::net::IpAddr;
@@ -27,6 +27,7 @@ pub(super) fn listener(mut table: Table<'_>) -> Option<Defined<Listener>> {
             None
         }
     };
+    table.declare_words("protocol", words::<Protocol>());
     let address = table.text("address");
     let tls = table.boolean("tls").unwrap_or_default();
     let options = ListenerOptions {

@@ -272,7 +272,7 @@ impl Broker {
     }
 }
 
-/// Adds the destination to a duplicate id, where one store serves many: each destination has ids of its own (DUP-12). Of one that is
+/// Adds the destination to a duplicate id, where one store serves many: each destination has ids of its own (DUP-13). Of one that is
 /// too long to be remembered, a digest replaces the second part.
 #[cold]
 fn complete_duplicate_id(id: &mut String, placed: &Placed) {

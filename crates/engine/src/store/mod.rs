@@ -411,7 +411,7 @@ impl Store {
         self.durable_next.max(self.reserved_below)
     }
 
-    /// Whether the store drops a second message with this id (DUP-11, DUP-12).
+    /// Whether the store drops a second message with this id (DUP-11, DUP-13).
     pub(crate) fn recognises(&self, id: &str) -> bool {
         self.publisher_dedupe() == PublisherDedupe::MessageId
             || id.starts_with(postroad_model::message::DUPLICATE_ID)

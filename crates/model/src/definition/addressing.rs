@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct AliasSettings {
-    /// The queue, channel or remote definition that is meant. With kind = "topic" also topic-object://NAME.
+    /// Target queue, channel or remote queue. With kind = "topic", also topic-object://NAME.
     pub target: String,
     /// Whether the target is a queue or a channel.
     pub kind: DestinationKind,
@@ -22,14 +22,14 @@ pub struct AliasSettings {
     pub put: bool,
     /// Whether messages may be consumed from this name.
     pub get: bool,
-    /// The queue that consumers of this name read. Not set: the target.
+    /// Queue that consumers of this name read. Not set: the target.
     // Cluster members of level 1 refuse a definition with this member.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub get_from: Option<String>,
-    /// The priority of messages that are sent to this name without one.
+    /// Priority of messages that are sent to this name without one.
     #[schemars(range(max = 9))]
     pub default_priority: Option<u8>,
-    /// Whether messages that are sent to this name are durable if they don't say it.
+    /// Persistence of messages that are sent to this name and do not specify it.
     pub default_persistent: Option<bool>,
 }
 
@@ -79,13 +79,13 @@ impl Settings for AliasSettings {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct RemoteSettings {
-    /// The name of the queue there.
+    /// Name of the queue at the remote broker.
     pub queue: String,
-    /// The broker that has it, or a name for that broker at the brokers on the way.
+    /// Name of the remote broker, or a broker alias that the brokers on the route resolve.
     pub broker: String,
-    /// The transmission queue to use. Blank: the one that leads to the broker.
+    /// Transmission queue to use. Empty: the one that leads to the broker.
     pub xmitq: String,
-    /// The name may stand in a reply-to, and nothing can be sent to it here.
+    /// Whether the name is valid only as a reply-to address. Local clients can't send to it.
     pub reply_only: bool,
 }
 
@@ -119,9 +119,9 @@ impl Settings for RemoteSettings {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct BrokerAliasSettings {
-    /// The broker that is meant. Blank: this one, or any member of its cluster.
+    /// Target broker. Empty: this broker, or any member of its cluster.
     pub broker: String,
-    /// The transmission queue to use. Blank: the one that leads to the broker.
+    /// Transmission queue to use. Empty: the one that leads to the broker.
     pub xmitq: String,
 }
 

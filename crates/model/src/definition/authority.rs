@@ -55,19 +55,19 @@ impl Right {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct AuthoritySettings {
-    /// The topic object or channel, with all topics below it; or all topics that begin so, with dots: PRICE.>.
+    /// Topic object or channel, including its subtopics; or a prefix of dotted topics, such as PRICE.>.
     pub topic: String,
-    /// The queue, or all queues that begin so: ORDERS.> or >.
+    /// Queue name, or a prefix such as ORDERS.> or >.
     pub queue: String,
-    /// The people that this entry is for: user:NAME, group:NAME or anyone.
+    /// Principal: user:NAME, group:NAME or anyone.
     pub who: String,
-    /// Rights that they have: send, receive, browse, manage, view; on the whole broker also connect and link.
+    /// Permissions granted: send, receive, browse, manage, view; for the whole broker also connect and link.
     #[schemars(with = "Vec<String>")]
     pub allow: Vec<Right>,
-    /// Rights that they do not have, whatever allow says here and above.
+    /// Permissions denied. They override an allow at this level or above.
     #[schemars(with = "Vec<String>")]
     pub deny: Vec<Right>,
-    /// For each user, only the branch with the user's name is meant: TOPIC/USER and all topics below it.
+    /// Whether the entry covers only each user's own branch: TOPIC/USER and its subtopics.
     pub own: bool,
 }
 

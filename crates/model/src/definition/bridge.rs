@@ -37,7 +37,7 @@ pub struct BridgeRule {
     /// The address from which messages are taken. *@BROKER: all that wait for that broker in its transmission queue.
     #[schemars(extend("x-is" = "name"))]
     pub from: String,
-    /// The address to which they go. Blank: the same. With *@BROKER, a * stands for each message's queue.
+    /// The address to which they go. Empty: the same. With *@BROKER, a * stands for each message's queue.
     #[serde(default)]
     pub to: String,
     /// The kind of the address at the server. A topic is fetched by a durable subscription.
@@ -47,7 +47,7 @@ pub struct BridgeRule {
     #[serde(default)]
     #[schemars(extend("x-is" = "selector"))]
     pub selector: Option<String>,
-    /// Messages per second at most. Without it: no limit.
+    /// Maximum messages per second. Not set: no limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 1_000_000))]
     pub rate: Option<u32>,
@@ -90,20 +90,20 @@ pub struct BridgeTopics {
     /// A topic, or a filter with + and #, without the prefixes.
     #[schemars(extend("x-is" = "name"))]
     pub filter: String,
-    /// Which way messages cross.
+    /// Direction in which messages are forwarded.
     #[serde(default)]
     pub direction: Direction,
     /// 1: each message is confirmed. 0: a lost connection loses messages.
     #[serde(default = "confirmed")]
     #[schemars(range(max = 1))]
     pub qos: u8,
-    /// The beginning of the topics at this broker, such as plant/.
+    /// Topic prefix at this broker, such as plant/.
     #[serde(default)]
     pub local_prefix: String,
-    /// The beginning of the topics at the server.
+    /// Topic prefix at the server.
     #[serde(default)]
     pub remote_prefix: String,
-    /// Messages per second at most. Without it: no limit.
+    /// Maximum messages per second. Not set: no limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 1_000_000))]
     pub rate: Option<u32>,
@@ -159,16 +159,16 @@ fn is_address(text: &str) -> bool {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct BridgeSettings {
-    /// Where the server listens, tried in this order: amqp://HOST:PORT, mqtt://HOST:PORT or ws://HOST:PORT/PATH; with TLS
-    /// amqps://, mqtts:// or wss://.
+    /// Server URLs, tried in order: amqp://HOST:PORT, mqtt://HOST:PORT or ws://HOST:PORT/PATH; with TLS amqps://, mqtts:// or
+    /// wss://.
     pub address: Vec<String>,
-    /// The protocol. Without it: MQTT 5 if an address begins with mqtt, else AMQP.
+    /// Protocol. Not set: MQTT 5 if an address starts with mqtt, otherwise AMQP.
     pub protocol: Option<BridgeProtocol>,
-    /// False means stopped.
+    /// Whether it runs. false: stopped.
     pub enabled: bool,
-    /// The login at the server.
+    /// Credentials for the server.
     pub auth: Option<LinkAuth>,
-    /// CA certificates (PEM) used to verify the server. Blank: those of the system and of [tls].
+    /// CA certificates (PEM) used to verify the server. Empty: those of the system and of [tls].
     pub ca: String,
     /// The ALPN protocol name to offer in the TLS handshake, such as x-amzn-mqtt-ca.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -179,28 +179,28 @@ pub struct BridgeSettings {
     /// A name for the server, used to detect loops. Give all bridges to one server the same name.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub server_name: Option<String>,
-    /// The client id at the server, which owns the session and the durable subscriptions there. Blank: postroad:BROKER:BRIDGE.
+    /// Client id at the server, which owns the session and the durable subscriptions there. Empty: postroad:BROKER:BRIDGE.
     pub client_id: String,
-    /// AMQP: messages that go from addresses here to addresses at the server.
+    /// AMQP: rules that forward messages from local addresses to the server.
     pub send: Vec<BridgeRule>,
-    /// AMQP: messages that come from addresses at the server to addresses here.
+    /// AMQP: rules that fetch messages from the server to local addresses.
     pub fetch: Vec<BridgeRule>,
-    /// MQTT: the topics that cross.
+    /// MQTT: topics to forward.
     pub topics: Vec<BridgeTopics>,
-    /// MQTT 5: how long the server keeps the session without a connection. 0: no lasting session, also in 3.1.1.
+    /// MQTT 5: how long the server keeps the session without a connection. 0: no persistent session, also in 3.1.1.
     #[schemars(extend("x-unit" = "s"))]
     pub session_expiry: u32,
     /// MQTT 3.1.1: connect as a bridge, so that the server sends nothing back and keeps the retain flag. If the server refuses that, the bridge connects as a plain client.
     pub bridge_mode: bool,
     /// MQTT 3.1.1: the client id of the server's own bridge to this broker, like postroad:SERVER:BRIDGE. Its messages are not sent back.
     pub peer_client_id: String,
-    /// Unconfirmed messages of one rule, at most.
+    /// Maximum number of unacknowledged messages per rule.
     #[schemars(range(min = 1, max = 10_000))]
     pub prefetch: u16,
-    /// The silence after which the server counts as dead.
+    /// Time without traffic after which the connection is considered lost.
     #[schemars(extend("x-unit" = "ms"), range(min = 1_000, max = 3_600_000))]
     pub dead: u32,
-    /// Delays between attempts to connect, and before a refused address is tried again.
+    /// Delays between reconnection attempts, and before a refused address is retried.
     pub backoff: Backoff,
 }
 

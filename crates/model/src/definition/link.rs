@@ -12,23 +12,23 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Initiate {
-    /// This broker connects to `address`, and again when the connection is lost.
+    /// This broker connects to `address`, and reconnects.
     #[default]
     Always,
-    /// This broker waits for the neighbour to connect.
+    /// This broker waits for the peer broker to connect.
     Never,
 }
 
-/// Which way messages cross.
+/// Direction in which messages are forwarded.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Direction {
-    /// Both ways.
+    /// Both directions.
     #[default]
     Both,
-    /// From this broker to the neighbour.
+    /// From this broker to the peer broker.
     Out,
-    /// From the neighbour to this broker.
+    /// From the peer broker to this broker.
     In,
 }
 
@@ -36,21 +36,21 @@ pub enum Direction {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum CreditMode {
-    /// When a message leaves the neighbour's queue: full means that the consumers there are busy.
+    /// When a message leaves the peer broker's queue, so the window follows its consumers.
     #[default]
     Demand,
-    /// When the neighbour has stored the message: full means that the neighbour has no room.
+    /// When the peer broker has stored the message, so the window follows its free capacity.
     Store,
 }
 
-/// The measure by which equal routes share messages.
+/// How routes of equal cost share messages.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Balance {
-    /// A broker counts as many consumers as it has.
+    /// In proportion to each broker's consumers.
     #[default]
     PerConsumer,
-    /// Each broker counts as one consumer.
+    /// Equally per broker.
     PerBroker,
 }
 
@@ -58,10 +58,10 @@ pub enum Balance {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum OnRegress {
-    /// Raises the alarm and goes on.
+    /// Raise the alarm and continue.
     #[default]
     Continue,
-    /// Raises the alarm and stops.
+    /// Raise the alarm and stop the link.
     Stop,
 }
 
@@ -69,12 +69,13 @@ pub enum OnRegress {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Operators {
-    /// Nothing.
+    /// No access.
     None,
-    /// Look. At a broker with logins: only at stores on which the neighbour has a right, and not at messages, users or rights.
+    /// Read-only. With authentication: only stores for which the peer broker has a permission, and no messages, users or ACL
+    /// entries.
     #[default]
     View,
-    /// Look at everything and change it.
+    /// Full access.
     Manage,
 }
 
@@ -82,10 +83,10 @@ pub enum Operators {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum LinkRights {
-    /// Everything that no authority entry denies.
+    /// Everything that no ACL entry denies.
     #[default]
     UnlessDenied,
-    /// Only what authority entries allow.
+    /// Only what ACL entries allow.
     Granted,
 }
 
@@ -99,15 +100,15 @@ impl LinkRights {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct LinkAuth {
-    /// The user there; compulsory.
+    /// User name; required.
     pub user: String,
-    /// The file that holds the password.
+    /// File that contains the password.
     pub password_file: Option<String>,
-    /// The environment variable that holds the password.
+    /// Environment variable that contains the password.
     pub password_env: Option<String>,
-    /// The PEM file of a client certificate. Without a password, it must name the user.
+    /// Client certificate (PEM). Without a password, it must name the user.
     pub certificate: Option<String>,
-    /// The PEM file of that certificate's private key.
+    /// Private key (PEM) of the certificate.
     pub key: Option<String>,
 }
 
@@ -130,17 +131,17 @@ impl LinkAuth {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct Backoff {
-    /// The delay before the first further attempt.
+    /// Delay before the first retry.
     #[schemars(extend("x-unit" = "ms"))]
     pub first: u64,
-    /// The longest delay.
+    /// Maximum delay.
     #[schemars(extend("x-unit" = "ms"))]
     pub max: u64,
-    /// Factor by which each further delay grows; 1 keeps the first.
+    /// Multiplier for each further delay. 1: constant delay.
     pub factor: f64,
-    /// Attempts before the link stops for good; 0 means never.
+    /// Attempts after which it stops permanently. 0: no limit.
     pub max_attempts: u32,
-    /// How long a connection must have lived for the count to begin anew.
+    /// Uptime after which a connection resets the attempt count.
     #[schemars(extend("x-unit" = "ms"))]
     pub min_uptime: u64,
 }
@@ -191,67 +192,67 @@ impl Backoff {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct LinkSettings {
-    /// The neighbour's name. A broker with another name is refused. Blank: any broker.
+    /// Name of the peer broker. A broker with another name is refused. Empty: any broker.
     pub to: String,
-    /// Where the neighbour listens, tried in this order: amqp://HOST:PORT or wss://HOST:PORT/PATH; for ActiveMQ openwire://HOST:PORT.
+    /// URLs of the peer broker, tried in order: amqp://HOST:PORT or wss://HOST:PORT/PATH; for ActiveMQ openwire://HOST:PORT.
     pub address: Vec<String>,
-    /// The broker that calls the other one.
+    /// Which broker opens the connection.
     pub initiate: Initiate,
-    /// False means stopped.
+    /// Whether it runs. false: stopped.
     pub enabled: bool,
-    /// Which way messages cross.
+    /// Direction in which messages are forwarded.
     pub direction: Direction,
-    /// The login at the neighbour.
+    /// Credentials for the peer broker.
     pub auth: Option<LinkAuth>,
-    /// The time between signs of life.
+    /// Heartbeat interval.
     #[schemars(extend("x-unit" = "ms"))]
     pub heartbeat: u64,
-    /// The silence after which the neighbour counts as dead.
+    /// Time without traffic after which the peer broker is considered down.
     #[schemars(extend("x-unit" = "ms"))]
     pub dead: u64,
-    /// Delays between attempts to connect.
+    /// Delays between reconnection attempts.
     pub backoff: Backoff,
-    /// The reaction to a neighbour with an old copy of its data.
+    /// Action if the peer broker was restored from an old copy of its data.
     pub on_regress: OnRegress,
-    /// Transmission queues that the link serves. None: the one with the neighbour's name.
+    /// Transmission queues that the link serves. Not set: the one named after the peer broker.
     pub xmitq: Vec<String>,
     /// Attempts to deliver an addressed message to a full queue before it becomes a dead letter.
     pub message_retry_count: u32,
-    /// The time between them.
+    /// Time between those attempts.
     #[schemars(extend("x-unit" = "ms"))]
     pub message_retry_interval: u64,
-    /// How many ordinary links the way over this one counts as.
+    /// Routing cost of the link, in hops.
     #[schemars(range(min = 1))]
     pub cost: u16,
-    /// Whether longer ways have a lower priority.
+    /// Whether longer routes have a lower priority.
     pub hop_priority: bool,
-    /// A message crosses while it has passed fewer brokers than this. -1: no limit.
+    /// A message is forwarded only if it has passed fewer brokers than this. -1: no limit.
     #[schemars(range(min = -1))]
     pub message_ttl: i16,
-    /// The link is used for routes of at most so many hops in all. -1: no limit.
+    /// Maximum total length, in hops, of routes that use this link. -1: no limit.
     #[schemars(range(min = -1))]
     pub consumer_ttl: i16,
-    /// Messages of one queue under way or unconsumed at the neighbour, at most.
+    /// Flow-control window: maximum number of a queue's messages in flight or unconsumed at the peer broker.
     #[schemars(range(min = 1))]
     pub prefetch: u32,
-    /// When that window opens again.
+    /// When credit for that window is returned.
     pub credit_mode: CreditMode,
-    /// The measure by which equal routes share messages.
+    /// How routes of equal cost share messages.
     pub balance: Balance,
-    /// Rights that operators of brokers behind this link have here.
+    /// Access that operators of brokers behind this link have to this broker.
     pub operators: Operators,
-    /// Rights of the neighbour when this broker calls it. A neighbour that calls has those of its user.
+    /// Permissions of the peer broker when this broker opens the connection. A peer that connects has those of its user.
     // Cluster members of level 1 refuse a definition with this member.
     #[serde(skip_serializing_if = "LinkRights::is_default")]
     #[schemars(extend("default" = "unless-denied"))]
     pub rights: LinkRights,
-    /// Destinations that cross on demand, in both directions. None: all.
+    /// Destinations that are forwarded on demand, in both directions. Not set: all.
     pub include: Vec<DestinationPattern>,
-    /// Destinations that always cross.
+    /// Destinations that are forwarded even without demand.
     pub r#static: Vec<DestinationPattern>,
-    /// Destinations that never cross on demand, in either direction.
+    /// Destinations that are never forwarded on demand, in either direction.
     pub exclude: Vec<DestinationPattern>,
-    /// The file with the authorities that count on the neighbour's certificate. Blank: those of [tls].
+    /// CA certificates (PEM) used to verify the peer broker. Empty: those of [tls].
     pub ca: String,
 }
 

@@ -38,13 +38,13 @@ impl PolicyTarget {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct PolicySettings {
-    /// The queues that it applies to, such as PAY.> or orders.*.eu.
+    /// Queue pattern, such as PAY.> or orders.*.eu.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub queue: Option<String>,
-    /// The channels that it applies to, such as rates/# or +/eu.
+    /// Channel pattern, such as rates/# or +/eu.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub channel: Option<String>,
-    /// The topics or channels to whose durable and shared subscriptions it applies, such as news/#.
+    /// Pattern of the topics or channels to whose durable and shared subscriptions it applies, such as news/#.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub topic: Option<String>,
     /// Whether clients may auto-create matching queues or channels. Not set: the table auto_create decides.

@@ -38,9 +38,9 @@ pub enum Switch {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Reach {
-    /// To linked brokers.
+    /// All linked brokers.
     All,
-    /// Not beyond this broker.
+    /// This broker only.
     Broker,
 }
 
@@ -50,7 +50,7 @@ pub enum Reach {
 pub enum Subscriptions {
     /// Each broker has its own.
     Broker,
-    /// All linked brokers with this setting have the same.
+    /// Shared by all linked brokers with this setting.
     Network,
 }
 
@@ -58,21 +58,21 @@ pub enum Subscriptions {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct TopicSettings {
-    /// The topic at which it stands; it can't be changed later. Blank: the object's name.
+    /// Topic to which the object applies; it can't be changed later. Empty: the object's name.
     #[schemars(extend("x-once" = true))]
     pub topic_string: String,
-    /// Whether programs may publish there and below.
+    /// Whether clients may publish.
     pub publish: Option<Switch>,
-    /// Whether programs may subscribe there and below.
+    /// Whether clients may subscribe.
     pub subscribe: Option<Switch>,
-    /// How far publications and subscriptions go: to all linked brokers, or not beyond this one.
+    /// How far publications and subscriptions propagate.
     pub scope: Option<Reach>,
-    /// The longest time to live of publications there and below.
+    /// Maximum time to live of publications.
     #[schemars(extend("x-unit" = "ms"))]
     pub max_expiry: Option<u64>,
-    /// The content type of publications there and below that are bytes and name none, as all of MQTT 3.1.1.
+    /// Default content type of binary publications, such as those of MQTT 3.1.1.
     pub content_type: Option<String>,
-    /// Whether durable and shared subscriptions and retained publications there and below belong to one broker or to the network.
+    /// Whether durable subscriptions, shared subscriptions and retained publications belong to one broker or to the network.
     // Cluster members of level 1 refuse a definition with this member.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub subscriptions: Option<Subscriptions>,
@@ -109,7 +109,7 @@ impl Settings for TopicSettings {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct StreamSettings {
-    /// The topic below which the stream's topics lie; it can't be changed later. Blank: the stream's name.
+    /// Root of the stream's topics; it can't be changed later. Empty: the stream's name.
     #[schemars(extend("x-once" = true))]
     pub topic_string: String,
 }
@@ -126,12 +126,12 @@ impl Settings for StreamSettings {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Form {
-    /// Nothing: messages come as they were published.
+    /// No header.
     #[default]
     None,
-    /// A header MQRFH with the topic.
+    /// An MQRFH header with the topic.
     Rfh1,
-    /// A header MQRFH2 with the topic.
+    /// An MQRFH2 header with the topic.
     Rfh2,
 }
 
@@ -139,11 +139,11 @@ pub enum Form {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct SubscriptionSettings {
-    /// The topic, or a filter with + and #.
+    /// Topic, or a filter with + and #.
     pub topic: String,
-    /// The queue that takes what is published, also one of another broker: QUEUE@BROKER.
+    /// Destination queue; QUEUE@BROKER for a queue of another broker.
     pub to: String,
-    /// The header before the data of each message, for programs of IBM MQ.
+    /// Header added to each message, for IBM MQ applications.
     pub form: Form,
     /// Only publications that match this selector.
     #[schemars(extend("x-is" = "selector"))]

@@ -12,10 +12,10 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Retention {
-    /// Only time to live, capacity and purge.
+    /// Events stay until time to live, capacity or a purge removes them.
     #[default]
     Log,
-    /// An event goes as soon as no subscriber and no join needs it any more.
+    /// An event is removed as soon as no subscriber or join needs it.
     Interest,
 }
 
@@ -26,7 +26,7 @@ pub enum InterestFilter {
     /// All.
     #[default]
     Off,
-    /// Only those that match the selector of a subscriber.
+    /// Only those that match a subscriber's selector.
     Union,
 }
 
@@ -51,10 +51,10 @@ const fn one() -> u32 {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Replay {
-    /// Events that are stored from then on.
+    /// Only new events.
     #[default]
     New,
-    /// Those that are here already, too.
+    /// Stored events too.
     All,
 }
 
@@ -62,57 +62,57 @@ pub enum Replay {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct ChannelSettings {
-    /// How events are kept.
+    /// Persistence of events.
     #[serde(rename = "type")]
     pub store_type: StoreType,
-    /// How long an event stays at most. 0: for ever.
+    /// Maximum time for which an event is kept (time to live). 0: no limit.
     #[schemars(extend("x-unit" = "ms"))]
     pub ttl: u64,
-    /// Events held at most. 0: no limit.
+    /// Maximum number of events. 0: no limit.
     #[schemars(range(max = 2_147_483_646), extend("x-code" = "BAD_CAPACITY"))]
     pub capacity: u32,
-    /// Bytes of events from which on it is full. 0: no limit.
+    /// Total size of events at which the channel is full. 0: no limit.
     #[serde(skip_serializing_if = "super::store::is_zero")]
     #[schemars(extend("x-unit" = "bytes", "default" = 0))]
     pub max_bytes: u64,
     /// When the channel is full: true refuses new events, false drops the oldest.
     pub honour_capacity: bool,
-    /// The reason for which events leave the channel.
+    /// Retention policy.
     pub retention: Retention,
-    /// The channel or queue here that takes what time or capacity removes before it was consumed.
+    /// Local channel or queue that receives unconsumed events removed by ttl or capacity.
     #[schemars(extend("x-blank" = true))]
     pub dead_event_store: Option<String>,
-    /// Properties by which newer events replace older ones: of each value the newest events are kept.
+    /// Properties for last-value retention: only the newest events with each value are kept.
     pub publish_keys: Vec<PublishKey>,
-    /// Local or cluster-wide.
+    /// Replication scope. A cluster replicates every store regardless of it.
     pub scope: Scope,
-    /// The id of the first event.
+    /// Id of the first event.
     #[schemars(range(min = 1, max = i64::MAX), extend("x-once" = true))]
     pub first_event_id: u64,
-    /// Whether a repeated message-id is a duplicate.
+    /// Duplicate detection by message-id.
     pub publisher_dedupe: PublisherDedupe,
     /// How long a message-id is remembered.
     #[schemars(extend("x-unit" = "ms"))]
     pub publisher_dedupe_window: u64,
-    /// How long events that came over joins are remembered, so that none is taken twice.
+    /// Duplicate detection for events that arrive through joins.
     pub dedupe: DedupeSettings,
-    /// Whether consumers see from which store an event came.
+    /// Whether consumers see the store from which an event came.
     pub expose_origin: bool,
-    /// The largest message taken. 0: the broker's limit.
+    /// Maximum message size. 0: the broker's limit.
     #[schemars(range(max = 1_073_741_824), extend("x-unit" = "bytes"))]
     pub max_message_size: u64,
-    /// Whether events go to neighbour brokers that have subscribers of the channel of this name.
+    /// Whether events are forwarded to peer brokers that have subscribers to the channel of the same name.
     pub can_send: bool,
-    /// Whether neighbour brokers may send events while the channel has subscribers here.
+    /// Whether peer brokers may send events while the channel has local subscribers.
     pub can_receive: bool,
-    /// Which events neighbour brokers send, if can_receive is set.
+    /// Which events peer brokers send, if can_receive is set.
     pub interest_filter: InterestFilter,
-    /// Whether events that came from a neighbour for subscribers here go on to the next one.
+    /// Whether events received from one peer broker by interest are forwarded to the next.
     pub relay: bool,
-    /// Links that such an event may cross.
+    /// Maximum number of links that such an event may cross.
     #[schemars(range(min = 1))]
     pub relay_max_hops: u8,
-    /// The events that a neighbour gets when its first subscriber comes.
+    /// Which events a peer broker gets when its first subscriber attaches.
     pub replay: Replay,
     /// Which settings are its own. Cluster members below level 3 never see this member.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -7,10 +7,10 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Divert {
-    /// They take the next best way that has room.
+    /// They take the next best route with free capacity.
     #[default]
     WhenFull,
-    /// They wait, so that their order is kept.
+    /// They wait, which preserves their order.
     Never,
 }
 
@@ -18,10 +18,10 @@ pub enum Divert {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Reroute {
-    /// They may go back to where they came from, if consumers are there.
+    /// They may return to the broker that they came from, if it has consumers.
     #[default]
     Auto,
-    /// They stay until a consumer comes.
+    /// They stay until a consumer attaches.
     Never,
 }
 
@@ -29,11 +29,11 @@ pub enum Reroute {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct ForwardingSettings {
-    /// Treatment of messages for consumers at other brokers if the shortest way is full.
+    /// Handling of messages for remote consumers when the shortest route is full.
     pub divert: Divert,
-    /// Treatment of messages from other brokers whose consumers have left.
+    /// Handling of messages from other brokers after their consumers have left.
     pub reroute: Reroute,
-    /// How long they wait before they go back, a second at least. Longer each time if they come again.
+    /// Delay before they return; at least one second. It grows if they come back again.
     #[schemars(extend("x-unit" = "ms"))]
     pub reroute_delay: u64,
 }

@@ -10,10 +10,10 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum OnBlock {
-    /// Events wait, and publishers to the source go on.
+    /// Events wait, and publishers to the source continue.
     #[default]
     Hold,
-    /// Publishers to the source wait too.
+    /// Publishers to the source are blocked.
     Backpressure,
 }
 
@@ -32,36 +32,36 @@ pub enum JoinRole {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct JoinSettings {
-    /// The channel that is read.
+    /// Source channel.
     pub source: String,
-    /// The channel or queue that is written.
+    /// Destination channel or queue.
     pub destination: String,
-    /// Stores that an event may pass between this source and the last store that it reaches.
+    /// Maximum number of stores that an event may pass between this source and its last store.
     #[schemars(extend("x-code" = "JOIN_BAD_HOPS"))]
     pub max_hops: u8,
-    /// Only events that match this selector pass.
+    /// Selector that events must match to be forwarded.
     #[schemars(extend("x-is" = "selector"))]
     pub filter: Option<String>,
-    /// Whether it records every arrival in a queue, repetitions too.
+    /// Whether every arrival is recorded in the destination queue, including duplicates.
     pub archive: bool,
     /// Whether a purge of the source is repeated at the destination.
     pub propagate_purge: bool,
-    /// The link to use, or auto.
+    /// Link to use, or auto.
     pub via: String,
-    /// Where forwarding begins: new, all or an event id.
+    /// First event to forward: new, all or an event id.
     #[schemars(extend("x-once" = true))]
     pub start: Start,
-    /// Whether the destination may be made later.
+    /// Whether the destination may be created later.
     pub allow_missing: bool,
     /// Whether it forwards. false: paused.
     pub enabled: bool,
-    /// Whether it leaves out events that have been in the destination already.
+    /// Whether events that have already been in the destination are skipped.
     pub split_horizon: bool,
     /// Behaviour while the destination is full.
     pub on_block: OnBlock,
-    /// Whether it forwards always, or stands in for another join.
+    /// Whether the join is active, or a standby for another join.
     pub role: JoinRole,
-    /// The join that a standby stands in for.
+    /// Join that a standby replaces.
     pub standby_for: Option<String>,
     /// How long that join must be down before a standby forwards.
     #[schemars(range(max = 4_233_600_000_u32), extend("x-unit" = "ms"))]
@@ -70,10 +70,10 @@ pub struct JoinSettings {
     #[schemars(skip)]
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub topics: Vec<String>,
-    /// Events forwarded in one step.
+    /// Number of events forwarded in one batch.
     #[schemars(range(min = 1, max = 100_000))]
     pub batch: u32,
-    /// Events under way at most.
+    /// Maximum number of events in flight.
     #[schemars(range(min = 1, max = 1_000_000))]
     pub in_flight: u32,
 }

@@ -13,14 +13,14 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum ObjectType {
-    /// One consumer at a time, in the order of event ids.
+    /// One consumer at a time, in event order.
     #[default]
     Exclusive,
-    /// Several consumers, each event to one of them.
+    /// Competing consumers; each event goes to one of them.
     Shared,
-    /// Several consumers, which take turns with one event at a time. Below compatibility 0.4: the same as priority.
+    /// Several consumers take turns, one event at a time. Below compatibility 0.4: the same as priority.
     Serial,
-    /// Several consumers, of which the first is served, and the next one after it.
+    /// The first consumer is active, and the next one takes over when it leaves.
     Priority,
 }
 
@@ -28,9 +28,9 @@ pub enum ObjectType {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum AckPolicy {
-    /// The event and every one before it.
+    /// The event and all earlier ones.
     Cumulative,
-    /// The event alone.
+    /// Only the event.
     Individual,
 }
 
@@ -38,10 +38,10 @@ pub enum AckPolicy {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum FilterBinding {
-    /// The object's: all consumers have the same, and the object takes only what matches.
+    /// All consumers have the same selector, and the object collects only matching events.
     #[default]
     Object,
-    /// Each consumer's own: the object takes everything that its own selector lets through.
+    /// Each consumer has its own selector, which does not limit what the object collects.
     Consumer,
 }
 
@@ -52,7 +52,7 @@ pub enum Takeover {
     /// The second consumer is refused.
     #[default]
     Refuse,
-    /// The second consumer takes over, and the first one is disconnected from the object.
+    /// The second consumer takes over, and the first one is detached.
     Steal,
 }
 
@@ -71,7 +71,7 @@ pub enum OnDefinitionChange {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum ExpiryPolicy {
-    /// Never: only its client or an operator ends it.
+    /// Only its client or an operator deletes it.
     #[default]
     Never,
     /// When its link is detached.
@@ -125,44 +125,43 @@ impl TopicReader {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct NamedObjectSettings {
-    /// How consumers share it.
+    /// How consumers share the object.
     #[serde(rename = "type")]
     pub object_type: ObjectType,
-    /// Whether it survives a restart of the broker.
+    /// Whether it survives a restart of the broker. It can't be changed later.
     pub persistent: bool,
-    /// Local or cluster-wide.
+    /// Replication scope. A cluster replicates every store regardless of it.
     pub scope: Scope,
-    /// Where it begins: new, all or an event id.
+    /// Start position: new, all or an event id.
     #[schemars(extend("x-once" = true))]
     pub start_event_id: Start,
-    /// Only events that match this selector.
+    /// Selector that events must match.
     #[schemars(extend("x-is" = "selector"))]
     pub selector: Option<String>,
-    /// Whether a consumer's selector limits what the object takes, or only what that consumer gets. Exclusive objects
-    /// ignore it.
+    /// Scope of a consumer's selector. Exclusive objects ignore it.
     pub filter_binding: FilterBinding,
-    /// How many consumers of a shared object must be there before any of them gets a message. 0: one.
+    /// Number of consumers that a shared object needs before dispatch starts. 0: one.
     #[schemars(range(max = 1_000))]
     pub consumers_before_dispatch: u32,
-    /// How long the first of them waits for the others. 0: until they are there.
+    /// Maximum time for which the first consumer waits for the others. 0: no limit.
     #[schemars(extend("x-unit" = "ms"))]
     pub delay_before_dispatch: u64,
-    /// Whether it leaves out what its own consumer published.
+    /// Whether events published by its own consumer are excluded.
     pub no_local: bool,
-    /// The events that one acknowledgement finishes. Not set: individual for AMQP clients.
+    /// Events that one acknowledgement covers. Not set: individual for AMQP clients.
     pub ack_policy: Option<AckPolicy>,
-    /// Treatment of a second consumer.
+    /// Handling of a second consumer.
     pub consumer_takeover: Takeover,
-    /// Effect of a client that subscribes with another topic or selector.
+    /// Handling of a client that subscribes with another topic or selector.
     pub on_definition_change: OnDefinitionChange,
-    /// Whether its consumers get events. It collects them in any case.
+    /// Whether events are delivered. The object collects them in either case.
     pub enabled: bool,
-    /// When a client's subscription begins to expire. Only clients set it.
+    /// When a client's subscription starts to expire. Only clients set it.
     pub expiry_policy: ExpiryPolicy,
-    /// How long it then waits for a consumer before it goes. Only clients set it.
+    /// Time without a consumer after which it is then deleted. Only clients set it.
     #[schemars(extend("x-unit" = "s"))]
     pub expiry_timeout: u32,
-    /// The queue that takes messages which expire while they wait for it. Not set: they are dropped.
+    /// Queue that receives messages that expire in its backlog. Not set: they are dropped.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("x-is" = "queue", "x-blank" = true))]
     pub expiry_queue: Option<String>,

@@ -16,89 +16,88 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct QueueSettings {
-    /// How messages are kept.
+    /// Persistence of messages.
     #[serde(rename = "type")]
     pub store_type: StoreType,
-    /// How long a message stays at most. 0: for ever.
+    /// Maximum time for which a message is kept (time to live). 0: no limit.
     #[schemars(extend("x-unit" = "ms"))]
     pub ttl: u64,
-    /// Messages held at most. 0: no limit.
+    /// Maximum number of messages (queue length limit). 0: no limit.
     #[schemars(range(max = 2_147_483_646), extend("x-code" = "BAD_CAPACITY"))]
     pub capacity: u32,
-    /// Bytes of messages from which on it is full. 0: no limit.
+    /// Total size of messages at which the queue is full. 0: no limit.
     #[serde(skip_serializing_if = "super::store::is_zero")]
     #[schemars(extend("x-unit" = "bytes", "default" = 0))]
     pub max_bytes: u64,
     /// When the queue is full: true refuses new messages, false drops the oldest.
     pub honour_capacity: bool,
-    /// Whether a full queue makes producers wait instead of refusing their messages. Needs honour_capacity.
+    /// Whether a full queue blocks producers instead of refusing their messages. Needs honour_capacity.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     #[schemars(extend("default" = false))]
     pub block_when_full: bool,
-    /// The channel or queue here that takes what time or capacity removes.
+    /// Local channel or queue that receives messages removed by ttl or capacity.
     #[schemars(extend("x-blank" = true))]
     pub dead_event_store: Option<String>,
-    /// The queue that takes expired messages.
+    /// Queue that receives expired messages.
     #[schemars(extend("x-is" = "queue", "x-blank" = true))]
     pub expiry_queue: Option<String>,
-    /// The time to live of messages that are sent without one. 0: none.
+    /// Time to live of messages that are sent without one. 0: none.
     #[schemars(extend("x-unit" = "ms"))]
     pub expiry_default: u64,
-    /// The shortest time to live. Ignored if expiry_default is set. 0: no minimum.
+    /// Minimum time to live. Ignored if expiry_default is set. 0: no minimum.
     #[schemars(extend("x-unit" = "ms"))]
     pub expiry_min: u64,
-    /// The longest time to live, also of messages that are sent without one. Ignored if expiry_default is set. 0: no
-    /// maximum.
+    /// Maximum time to live, also for messages that are sent without one. Ignored if expiry_default is set. 0: no maximum.
     #[schemars(extend("x-unit" = "ms"))]
     pub expiry_max: u64,
-    /// Whether messages never expire, whatever their senders and the settings above say.
+    /// Whether messages never expire, regardless of their own time to live and of other settings.
     pub no_expiry: bool,
-    /// Whether its messages wait for a link to another broker. Clients neither send to it nor take from it.
+    /// Whether it is a transmission queue, which holds messages for a link. Clients can't send to it or consume from it.
     pub transmission: bool,
-    /// Whether its messages are commands of queued programs, which the broker carries out. Clients do not consume from it.
+    /// Whether it takes queued publish/subscribe commands, which the broker executes. Clients can't consume from it.
     pub stream: bool,
     /// Whether the queue accepts new messages. If false, producers get PUT_INHIBITED, and consumers can still empty it.
     #[serde(skip_serializing_if = "super::store::is_true")]
     #[schemars(extend("default" = true))]
     pub put: bool,
-    /// Whether consumers get no messages for now. Producers go on.
+    /// Whether delivery to consumers is paused. Producers can still send.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     #[schemars(extend("default" = false))]
     pub paused: bool,
-    /// Whether linked brokers with use_advertised send to it by its name alone, also while it has no consumer.
+    /// Whether linked brokers with use_advertised can send to it by name alone, even while it has no consumer.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     #[schemars(extend("default" = false))]
     pub advertise: bool,
-    /// Whether one consumer at a time gets messages, and the others wait.
+    /// Whether only one consumer at a time receives messages (single active consumer).
     pub exclusive: bool,
-    /// The prefetch of OpenWire consumers that keep their client's default of 1000. Not set: 1000.
+    /// Prefetch of OpenWire consumers that keep their client's default of 1000. Not set: 1000.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(max = 32_767))]
     pub default_prefetch: Option<u32>,
-    /// How many consumers must be there before any of them gets a message. 0: one.
+    /// Number of consumers needed before dispatch starts. 0: one.
     #[schemars(range(max = 1_000))]
     pub consumers_before_dispatch: u32,
-    /// How long the first of them waits for the others. 0: until they are there.
+    /// Maximum time for which the first consumer waits for the others. 0: no limit.
     #[schemars(extend("x-unit" = "ms"))]
     pub delay_before_dispatch: u64,
-    /// The highest priority that is told apart.
+    /// Highest distinct message priority. 0: priorities are ignored.
     #[schemars(range(max = 9))]
     pub max_priority: u8,
-    /// Local or cluster-wide.
+    /// Replication scope. A cluster replicates every store regardless of it.
     pub scope: Scope,
-    /// The id of the first message.
+    /// Id of the first message.
     #[schemars(range(min = 1, max = i64::MAX), extend("x-once" = true))]
     pub first_event_id: u64,
-    /// Whether a repeated message-id is a duplicate.
+    /// Duplicate detection by message-id.
     pub publisher_dedupe: PublisherDedupe,
     /// How long a message-id is remembered.
     #[schemars(extend("x-unit" = "ms"))]
     pub publisher_dedupe_window: u64,
-    /// How long messages that came over joins are remembered, so that none is taken twice.
+    /// Duplicate detection for messages that arrive through joins.
     pub dedupe: DedupeSettings,
-    /// Whether consumers see from which store a message came.
+    /// Whether consumers see the store from which a message came.
     pub expose_origin: bool,
-    /// The largest message taken. 0: the broker's limit.
+    /// Maximum message size. 0: the broker's limit.
     #[schemars(range(max = 1_073_741_824), extend("x-unit" = "bytes"))]
     pub max_message_size: u64,
     /// Whether a message that an AMQP consumer releases while it keeps consuming counts as a failed delivery. Qpid JMS does that when a
@@ -106,7 +105,7 @@ pub struct QueueSettings {
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     #[schemars(extend("default" = false))]
     pub count_released: bool,
-    /// When the broker writes a trigger message, so that a trigger monitor starts a consumer. Not set: never.
+    /// Conditions for a trigger message, with which a trigger monitor starts a consumer. Not set: no triggering.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub trigger: Option<Box<TriggerSettings>>,
     /// Redelivery and dead letters.

@@ -8,30 +8,30 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct RedeliverySettings {
-    /// Deliveries that may fail before a message becomes a dead letter. -1: no limit.
+    /// Number of failed deliveries after which a message becomes a dead letter. -1: no limit.
     #[schemars(range(min = -1))]
     pub max_delivery_attempts: i32,
-    /// The delay before a failed message is delivered again.
+    /// Delay before a failed message is redelivered.
     #[schemars(extend("x-unit" = "ms"))]
     pub redelivery_delay: u64,
-    /// The factor by which each further delay grows.
+    /// Multiplier for each further delay (exponential backoff).
     #[schemars(range(min = 0))]
     pub redelivery_multiplier: f64,
-    /// The longest delay. Not set: ten times redelivery_delay.
+    /// Maximum redelivery delay. Not set: ten times redelivery_delay.
     #[schemars(extend("x-unit" = "ms", "x-blank" = true))]
     pub max_redelivery_delay: Option<u64>,
-    /// The part of itself by which a delay is longer or shorter at random. 0: none, 1: up to twice as long.
+    /// Random jitter, as a fraction of the delay. 0: none, 1: up to twice as long.
     #[schemars(range(min = 0, max = 1))]
     pub redelivery_spread: f64,
-    /// The queue for dead letters. Not set: the broker's.
+    /// Dead-letter queue. Not set: the broker's.
     #[schemars(extend("x-is" = "queue", "x-blank" = true))]
     pub dead_letter_queue: Option<String>,
-    /// Whether dead letters go to a queue of their own, DLQ.NAME.
+    /// Whether dead letters go to a separate queue, DLQ.NAME.
     pub dead_letter_per_source: bool,
-    /// Whether a delivery counts as failed on disk before it is made, until it ends well. Costs a write for each delivery
-    /// of a persistent message.
+    /// Whether the delivery count is written to disk before each delivery, so that a crash counts as a failed attempt. Costs one
+    /// write per delivery of a persistent message.
     pub persist_count_before_delivery: bool,
-    /// Whether a rejected message is delivered again. The delays and max_delivery_attempts then apply only to rejections.
+    /// Whether a rejected message is redelivered. The delays and max_delivery_attempts then apply only to rejections.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     #[schemars(extend("default" = false))]
     pub retry_rejected: bool,

@@ -9,14 +9,14 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum StoreType {
-    /// Every message is on disk, whatever its sender said.
+    /// Every message is stored on disk.
     Persistent,
-    /// Messages live in memory and are gone after a restart. Their ids are never given again.
+    /// Messages are kept in memory and lost at a restart. Their ids are never reused.
     Reliable,
     /// The sender chooses for each message.
     #[default]
     Mixed,
-    /// Nothing is stored: who is not connected misses it. Only for channels.
+    /// Nothing is stored, so offline subscribers miss events. Only for channels.
     Transient,
 }
 
@@ -24,10 +24,10 @@ pub enum StoreType {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Scope {
-    /// The store lives on this broker alone.
+    /// The store belongs to this broker.
     #[default]
     Local,
-    /// Every broker of the cluster has a copy. Not supported by this version.
+    /// Reserved; refused by this version.
     Cluster,
 }
 
@@ -49,7 +49,7 @@ pub enum PublisherDedupe {
     /// Every message is stored.
     #[default]
     Off,
-    /// A message whose message-id was seen within publisher_dedupe_window is a duplicate and not stored.
+    /// A message whose message-id was seen within publisher_dedupe_window is not stored again.
     MessageId,
 }
 
@@ -68,13 +68,13 @@ pub enum LateCopies {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct DedupeSettings {
-    /// Event ids remembered at least, for each store that they come from.
+    /// Minimum number of event ids remembered per source store.
     #[schemars(range(min = 1, max = 1_u64 << 40))]
     pub min_ids: u64,
-    /// How long an event id is remembered at least.
+    /// Minimum time for which an event id is remembered.
     #[schemars(extend("x-unit" = "ms"))]
     pub min_age: u64,
-    /// Treatment of an event that is too old to be compared.
+    /// Handling of an event that is too old to be checked.
     pub late: LateCopies,
 }
 

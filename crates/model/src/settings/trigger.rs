@@ -4,7 +4,7 @@ use crate::fields::Fault;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// The condition for a trigger message.
+/// Trigger condition.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum TriggerType {
@@ -23,16 +23,16 @@ pub enum TriggerType {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct TriggerSettings {
-    /// The condition for a trigger message.
+    /// Trigger condition.
     #[serde(rename = "type")]
     pub trigger_type: TriggerType,
-    /// The queue of this broker that takes the trigger messages.
+    /// Local queue that receives the trigger messages.
     #[schemars(extend("x-is" = "queue", "x-blank" = true))]
     pub initiation_queue: Option<String>,
-    /// For type depth: the number of messages that must wait.
+    /// For type depth: the queue depth that triggers.
     #[schemars(range(min = 1, max = 999_999_999))]
     pub depth: u32,
-    /// The lowest priority of the messages that count.
+    /// Lowest priority of the messages that count.
     #[schemars(range(max = 9))]
     pub min_priority: u8,
     /// For type first: the time after which a further message triggers again if no consumer has attached. 0: never.

@@ -40,10 +40,10 @@ const MAX_ANSWER_BYTES: u64 = 256 << 20;
 pub(crate) struct ApiArgs {
     #[command(flatten)]
     target: Resolved<Target>,
-    /// Ask another broker of the same network, over the links that lead there
+    /// Send the request to another broker of the network, over the links
     #[arg(long, global = true, value_name = "BROKER")]
     at: Option<String>,
-    /// Print JSON, for programs
+    /// Print JSON
     #[arg(long, global = true)]
     pub(crate) json: bool,
 }

@@ -9,11 +9,11 @@ use clap::Args;
 use postroad_api::DefinitionView;
 use postroad_model::definition::AuthoritySettings;
 
-/// Authority entries: who may do what with queues, topics and the broker
+/// Access control (ACL) entries: permissions for queues, topics and the broker
 #[derive(Debug, Args)]
 #[command(after_help = "\
-The nearest entry decides: first one for the queue or topic itself, then those above it. Without an entry nobody may do
-anything but the members of the group 'admin'. Groups are those of [[user]] in the configuration file.
+The most specific entry decides: first one for the queue or topic itself, then those above it. Without a matching entry,
+only members of the group 'admin' have access.
 
 Examples:
   postroad authority create shop --queue 'ORDERS.>' --who group:shop --allow send,receive

@@ -28,10 +28,10 @@ const BLOCK: usize = 256 << 10;
 /// The journal's control file.
 const CONTROL: &str = "control";
 
-/// Save the data of a running broker: one moment of all queues, channels and subscriptions
+/// Take a consistent online backup of all queues, channels and subscriptions
 ///
-/// Each backup is a folder of its own in DIR, and whole. What has not changed since the one before is neither sent nor stored
-/// again. The broker goes on meanwhile. The configuration file, certificates and passwords are not part of it.
+/// Each backup is a complete subdirectory of DIR. Data that is unchanged since the previous backup is neither transferred nor
+/// stored again. The configuration file, certificates and passwords are not included.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -40,14 +40,14 @@ Examples:
 pub(crate) struct BackupCommand {
     #[command(flatten)]
     api: ApiArgs,
-    /// The folder for backups of this broker
+    /// The directory for this broker's backups
     #[arg(value_name = "DIR")]
     folder: PathBuf,
 }
 
-/// Make a data folder from a backup
+/// Create a data directory from a backup
 ///
-/// Say what the new broker is: the old one again, or another one beside it.
+/// Specify whether the new broker replaces the original or runs beside it.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -55,16 +55,16 @@ Examples:
   postroad restore /backup/hamburg/20261217T093000Z --beside test --data-dir test")]
 #[command(group = clap::ArgGroup::new("as").required(true))]
 pub(crate) struct RestoreCommand {
-    /// A backup, or the folder of all: then the newest one is taken
+    /// A backup, or a directory of backups, of which the newest is used
     #[arg(value_name = "BACKUP")]
     backup: PathBuf,
-    /// The original is gone, and this takes its place: same name, same id
+    /// Replace the original broker, with the same name and id
     #[arg(long, group = "as")]
     instead: bool,
-    /// The original goes on, and this is another broker of that name. Its links, its bridges and its joins to other brokers are stopped
+    /// Run beside the original under this name. Links, bridges and joins to other brokers are stopped
     #[arg(long, group = "as", value_name = "NAME")]
     beside: Option<String>,
-    /// The new data folder
+    /// The new data directory
     #[arg(long, value_name = "DIR")]
     data_dir: PathBuf,
     #[command(flatten)]

@@ -30,9 +30,9 @@ pub(crate) struct BridgeCommand {
 
 #[derive(Debug, Subcommand)]
 enum Verb {
-    /// Define one; what exists with the same settings is left as it is
+    /// Create one; nothing changes if it exists with the same settings
     Create(Box<Definition<Flags<BridgeSettings>>>),
-    /// Change settings; those that are not named stay as they are
+    /// Change the given settings
     Alter {
         #[command(flatten)]
         discard: Discard,
@@ -53,7 +53,7 @@ enum Verb {
         #[command(flatten)]
         discard: Discard,
     },
-    /// Connect again
+    /// Start connecting
     Start(Name),
     /// Disconnect; messages wait
     Stop(Name),
@@ -61,7 +61,7 @@ enum Verb {
 
 #[derive(Debug, Args)]
 struct Discard {
-    /// Also if that deletes messages which wait in a subscription of the bridge
+    /// Also delete messages that wait in the bridge's subscriptions
     #[arg(long)]
     discard: bool,
 }

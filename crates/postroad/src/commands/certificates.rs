@@ -13,7 +13,7 @@ use std::time::Duration;
 /// Days that the certificate of a client lasts by default.
 const CLIENT_DAYS: u64 = 825;
 
-/// Renew the certificate that 'postroad init' made, and make certificates for clients
+/// Renew the broker's certificate, and issue or revoke client certificates
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -34,30 +34,30 @@ enum Verb {
     Show {
         /// A PEM file; without it the broker's certificate
         file: Option<PathBuf>,
-        /// The folder that 'postroad init' made
+        /// The directory that 'postroad init' created
         #[arg(long, value_name = "DIR", default_value = "tls", conflicts_with = "file")]
         dir: PathBuf,
     },
     /// Replace the broker's certificate and key; a running broker uses them within seconds
     Renew {
-        /// A further name or address by which others reach the broker; may be repeated
+        /// An additional host name or address of the broker; repeatable
         #[arg(long, value_name = "HOST")]
         host: Vec<String>,
         #[command(flatten)]
         signing: Signing,
     },
-    /// Write USER.pem and USER.key, with which a client or a neighbour logs in
+    /// Write USER.pem and USER.key, with which a client or a peer broker authenticates
     Issue {
         /// The user
         user: String,
         #[command(flatten)]
         signing: Signing,
     },
-    /// Put a client's certificate on the revocation list; a running broker ends its logins within seconds
+    /// Add a client certificate to the revocation list; a running broker closes its connections within seconds
     Revoke {
-        /// The certificate: a PEM file, or the user whose USER.pem lies here
+        /// The certificate: a PEM file, or the user whose USER.pem is in the current directory
         certificate: String,
-        /// The folder that 'postroad init' made
+        /// The directory that 'postroad init' created
         #[arg(long, value_name = "DIR", default_value = "tls")]
         dir: PathBuf,
     },
@@ -65,7 +65,7 @@ enum Verb {
 
 #[derive(Debug, Args)]
 struct Signing {
-    /// The folder that 'postroad init' made
+    /// The directory that 'postroad init' created
     #[arg(long, value_name = "DIR", default_value = "tls")]
     dir: PathBuf,
     /// Days until the certificate expires [default: 820 for the broker, 825 for a client]

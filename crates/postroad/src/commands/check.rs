@@ -6,10 +6,10 @@ use clap::Args;
 use postroad_config::{Code, Diagnostic, Options, Password, Severity};
 use std::path::{Path, PathBuf};
 
-/// Look for errors in configuration files
+/// Validate configuration files
 ///
-/// Each finding has its file, line and column, what is wrong, and what to do. Exit code 1 if there are errors; warnings
-/// alone are no failure.
+/// Each finding has a file, line and column, and says how to fix it. The exit code is 1 if there are errors, and 0 if there are
+/// only warnings.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -19,10 +19,10 @@ pub(crate) struct CheckCommand {
     /// The files
     #[arg(required = true, value_name = "FILE")]
     files: Vec<PathBuf>,
-    /// Judge as 'serve --allow-open-remote' would
+    /// Validate as 'serve --allow-open-remote' would
     #[arg(long)]
     allow_open_remote: bool,
-    /// Print JSON, for programs
+    /// Print JSON
     #[arg(long)]
     json: bool,
 }

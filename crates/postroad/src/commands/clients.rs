@@ -31,7 +31,7 @@ use failure::{Failure, failed};
 /// Commands that are clients of a broker.
 #[derive(Debug, Subcommand)]
 pub(crate) enum ClientCommand {
-    /// Send messages to an address, and say what the broker answered
+    /// Send messages to an address, and report the broker's response
     ///
     /// Examples:
     ///   postroad send orders 'hello'
@@ -53,21 +53,21 @@ pub(crate) enum ClientCommand {
     ///   postroad request quotes '{"symbol": "ACME"}' --timeout 5s
     #[command(verbatim_doc_comment)]
     Request(request::RequestArgs),
-    /// Print the messages of a queue or channel and leave them there
+    /// Print the messages of a queue or channel without consuming them
     ///
     /// Example:
     ///   postroad browse orders --count 20
     #[command(verbatim_doc_comment)]
     Browse(browse::BrowseArgs),
-    /// As `send`, to a topic: every subscriber gets the message
+    /// Publish messages to a topic
     ///
     /// Example:
     ///   postroad publish prices/eu '42' --property currency=EUR
     #[command(verbatim_doc_comment)]
     Publish(send::SendArgs),
-    /// As `receive`, from a topic
+    /// Subscribe to a topic, and print its messages
     ///
-    /// A subscriber gets messages that are published from now on, or since the durable subscription was left.
+    /// A subscriber gets new messages, and a durable subscription also its backlog.
     ///
     /// Example:
     ///   postroad subscribe prices/eu --durable mine --client-id desk-7
@@ -82,10 +82,10 @@ pub(crate) enum ClientCommand {
     ///   postroad trigger-monitor INIT --commands triggers.toml
     #[command(verbatim_doc_comment)]
     TriggerMonitor(trigger_monitor::TriggerMonitorArgs),
-    /// Put a broker under load and measure throughput, latency and its CPU time
+    /// Run a load test, and measure throughput, latency and the broker's CPU time
     ///
-    /// With --rate every message has a time at which it is due, and latency counts from then, so a broker that stalls
-    /// is not measured less often while it stalls. Without --rate the window of each producer is kept full.
+    /// With --rate, latency is measured from the time at which each message was due, which avoids coordinated omission. Without
+    /// --rate, each producer keeps its window full.
     ///
     /// Examples:
     ///   postroad bench --producers 2 --consumers 2 --duration 10s

@@ -13,17 +13,17 @@ use postroad_model::definition::Noun;
 use serde_json::{Map, json};
 use std::path::{Path as FilePath, PathBuf};
 
-/// The configuration file of a running broker, and what operators changed since
+/// Compare, reload, save or export the configuration of a running broker
 #[derive(Debug, Args)]
 #[command(after_help = "\
-The later change counts, setting by setting: an operator's until the file says
-something new, the file's until an operator changes it.
+For each setting, the latest change wins, whether it was made in the file or at
+run time.
 
 Examples:
   postroad config diff
   postroad config reload --dry-run          the plan; nothing changes
   postroad config reload
-  postroad config save                      what operators changed is in the file from now on
+  postroad config save                      writes run-time changes to the file
   postroad config export > exported.toml    everything that runs, without secrets")]
 pub(crate) struct ConfigCommand {
     #[command(flatten)]
@@ -40,7 +40,7 @@ enum Verb {
         #[arg(long)]
         exit_code: bool,
     },
-    /// Write into the file what operators changed since; its comments stay
+    /// Write run-time changes to the file, and keep its comments
     Save {
         /// The file, if not the one that the broker reads
         file: Option<PathBuf>,

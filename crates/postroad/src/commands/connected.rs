@@ -7,7 +7,7 @@ use super::print::{Column, cell, cut};
 use clap::{Args, Subcommand};
 use postroad_api::{ClientRow, Remarks};
 
-/// Clients: who is connected, what each sends, takes and holds
+/// Client connections, with their producers and consumers
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -23,16 +23,16 @@ pub(crate) struct ConnectedCommand {
 
 #[derive(Debug, Subcommand)]
 enum Verb {
-    /// List them as they were up to two seconds ago; those that hold messages without answering have a reason behind them
+    /// List clients (up to two seconds old); consumers that hold unacknowledged messages are flagged
     #[command(visible_alias = "ls")]
     List(ListArgs),
-    /// Show one, with everything that it sends to and takes from
+    /// Show a client with its producers and consumers
     #[command(visible_alias = "info")]
     Show {
         /// Its id in the list, or a name that no other client has. A number is always an id
         id: String,
     },
-    /// Close its connection. What it holds goes to others; it may come back
+    /// Close a client's connection. Its unacknowledged messages are redelivered, and it may reconnect
     Close {
         /// Its id in the list, or a name that no other client has. A number is always an id
         id: String,

@@ -9,10 +9,10 @@ use serde_json::json;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-/// Keep brokers and logins under short names
+/// Save broker URLs and credentials under short names
 #[derive(Debug, Args)]
 #[command(after_help = "\
-The context in use counts for each command that names no broker with --url or POSTROAD_URL. Contexts are kept in
+The current context applies to each command that names no broker with --url or POSTROAD_URL. Contexts are kept in
 postroad/contexts.json below XDG_CONFIG_HOME or ~/.config. That file holds no password.
 
 Examples:
@@ -59,7 +59,7 @@ pub(super) struct Context {
     /// The broker: http://HOST[:8161], or https:// with TLS
     #[arg(value_parser = without_login)]
     pub(super) url: String,
-    /// Its AMQP listener, if that is reached at another host or port than the broker knows
+    /// Its AMQP listener, if the host or port differs from what the broker reports
     #[arg(long, value_name = "URL", value_parser = without_login)]
     pub(super) amqp_url: Option<String>,
     /// The user to log in as
@@ -68,7 +68,7 @@ pub(super) struct Context {
     /// The file that holds the user's password
     #[arg(long, value_name = "FILE", value_parser = file, requires = "user")]
     pub(super) password_file: Option<PathBuf>,
-    /// The authorities that the broker's certificate must come from
+    /// CA certificates (PEM) used to verify the broker
     #[arg(long, value_name = "FILE", value_parser = file)]
     pub(super) ca: Option<PathBuf>,
     /// The client certificate to log in with

@@ -18,13 +18,13 @@ Examples:
   postroad dlq list
   postroad dlq list --queue DLQ.jobs
   postroad dlq show 17
-  postroad dlq retry --all                     once the reason is gone
+  postroad dlq retry --all                     after the cause is fixed
   postroad dlq forward PAY@munich --id 17
   postroad dlq return --filter \"region = 'EU'\"")]
 pub(crate) struct DeadLetterCommand {
     #[command(flatten)]
     api: ApiArgs,
-    /// The queue that holds them, if not the dead-letter queue of the broker
+    /// The dead-letter queue, if not the broker's default
     #[arg(long, global = true, value_name = "QUEUE")]
     queue: Option<String>,
     #[command(subcommand)]
@@ -36,13 +36,13 @@ enum Verb {
     /// List them, with the reason of each
     #[command(visible_alias = "ls", after_help = LEGEND)]
     List(BrowseArgs),
-    /// Show everything about one
+    /// Show one in full
     #[command(visible_alias = "info")]
     Show {
         /// Its id in the queue
         id: u64,
     },
-    /// Send them to the queue or channel that they were for
+    /// Send them to their original queue or channel
     Retry {
         #[command(flatten)]
         which: PurgeArgs,
@@ -54,7 +54,7 @@ enum Verb {
         #[command(flatten)]
         which: PurgeArgs,
     },
-    /// Send each to its own address for answers
+    /// Send each to its reply-to address
     Return {
         #[command(flatten)]
         which: PurgeArgs,

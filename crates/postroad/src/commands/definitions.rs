@@ -36,44 +36,44 @@ pub(crate) struct LinkCommand {
 enum LinkVerb {
     #[command(flatten)]
     Plain(Verb<LinkSettings>),
-    /// Print one line that links another broker to this one, to be pasted there
+    /// Print an invitation with which another broker links to this one
     Invite {
         /// The name of the other broker
         broker: String,
-        /// Where the other broker reaches this one: amqps://HOST:PORT. Repeatable; without it the listeners are named
+        /// URL at which the other broker reaches this one: amqps://HOST:PORT. Repeatable; the default is the listeners
         #[arg(long, value_name = "URL")]
         address: Vec<String>,
         #[command(flatten)]
         allowed: invitations::Allowed,
     },
-    /// Link this broker to the one that printed the line
+    /// Accept an invitation, and link this broker to the one that printed it
     Accept {
-        /// The line
+        /// The invitation
         #[arg(required = true, value_name = "INVITATION")]
         invitation: Vec<String>,
-        /// Give an existing link of that name the address and the authority of this invitation
+        /// Update an existing link of that name with the invitation's address and CA
         #[arg(long)]
         replace: bool,
         #[command(flatten)]
         allowed: invitations::Allowed,
     },
-    /// Connect again
+    /// Start connecting
     Start(Name),
     /// Disconnect; messages wait
     Stop(Name),
-    /// Stop as soon as everything under way has arrived, so that nothing is left in doubt
+    /// Stop once all messages in flight are confirmed, so that none is left in doubt
     Drain(Name),
-    /// Decide about messages in doubt, for a neighbour that never comes back
+    /// Resolve in-doubt messages for a peer broker that will not return
     Resolve {
         #[command(flatten)]
         name: Name,
         /// Only messages of this queue
         #[arg(long, value_name = "QUEUE")]
         queue: Option<String>,
-        /// The neighbour has them: remove them here
+        /// The peer broker has them: remove them here
         #[arg(long, conflicts_with = "backout", required_unless_present = "backout")]
         commit: bool,
-        /// The neighbour does not have them: send them again
+        /// The peer broker does not have them: send them again
         #[arg(long)]
         backout: bool,
     },
@@ -93,7 +93,7 @@ pub(crate) struct AliasCommand {
     verb: Verb<AliasSettings>,
 }
 
-/// Remote queues: names here for queues of other brokers
+/// Remote queues: local names for queues of other brokers
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -107,7 +107,7 @@ pub(crate) struct RemoteCommand {
     verb: Verb<RemoteSettings>,
 }
 
-/// Broker aliases: other names for brokers, or a choice of the way to them
+/// Broker aliases: other names for brokers, or static routes to them
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -121,7 +121,7 @@ pub(crate) struct BrokerAliasCommand {
     verb: Verb<BrokerAliasSettings>,
 }
 
-/// Templates: names that give each client a temporary queue of its own
+/// Templates (model queues): names that give each client its own temporary queue
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -137,9 +137,9 @@ pub(crate) struct TemplateCommand {
 
 #[derive(Debug, Subcommand)]
 pub(super) enum Verb<S: Settings + Send + Sync> {
-    /// Define one; what exists with the same settings is left as it is
+    /// Create one; nothing changes if it exists with the same settings
     Create(Box<Definition<Flags<S>>>),
-    /// Change settings; those that are not named stay as they are
+    /// Change the given settings
     Alter(Box<Definition<Flags<S>>>),
     /// Show one
     #[command(visible_alias = "info")]

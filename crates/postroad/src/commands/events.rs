@@ -83,10 +83,10 @@ pub(crate) struct BrowseArgs {
     /// Only ids up to this one
     #[arg(long, value_name = "ID")]
     to: Option<u64>,
-    /// Only what matches this selector
+    /// Only messages that match this selector
     #[arg(long, value_name = "SELECTOR", visible_alias = "selector")]
     filter: Option<String>,
-    /// At most so many
+    /// Maximum number to show
     #[arg(long, short = 'n', value_name = "N", default_value_t = 1_000, visible_alias = "count")]
     max: u32,
 }

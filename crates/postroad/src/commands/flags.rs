@@ -176,7 +176,7 @@ pub(crate) struct AnySettings {
     /// Set a part of a setting, such as --set 'dedupe={"late":"accept"}'; repeatable
     #[arg(long = "set", value_name = "KEY=VALUE", value_parser = key_value)]
     set: Vec<(String, Value)>,
-    /// Bring back a setting's default, or the value of a policy; repeatable
+    /// Reset a setting to its inherited or default value; repeatable
     #[arg(long = "unset", value_name = "KEY")]
     unset: Vec<String>,
 }

@@ -8,10 +8,10 @@ use postroad_import::{Account, Fault, Imported, Options};
 use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
 
-/// Make a configuration from that of an ActiveMQ, IBM MQ or Universal Messaging broker
+/// Convert the configuration of an ActiveMQ, IBM MQ or Universal Messaging broker
 ///
-/// The configuration goes to standard output, or to --out FILE. An account of every element and command goes to standard error: what
-/// it became, or why it has no counterpart.
+/// The configuration goes to standard output, or to --out FILE. An import report goes to standard error: it says what each
+/// element or command became, or why it has no counterpart.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -32,7 +32,7 @@ enum Source {
         /// A file with lines NAME=VALUE for the placeholders ${NAME}
         #[arg(long, value_name = "FILE")]
         properties: Option<PathBuf>,
-        /// The make of the brokers that its network connectors call. Links to ActiveMQ go on working when it is replaced
+        /// The product that its network connectors connect to. Links to ActiveMQ keep working after that broker is replaced
         #[arg(long, value_name = "MAKE", value_parser = ["postroad", "activemq"], default_value = "postroad")]
         neighbours: String,
     },
@@ -62,16 +62,16 @@ struct ImportArgs {
     /// Where to write the configuration
     #[arg(long, value_name = "FILE", conflicts_with = "check")]
     out: Option<PathBuf>,
-    /// Overwrite a file that is there
+    /// Overwrite an existing file
     #[arg(long, requires = "out")]
     force: bool,
-    /// The broker's name, if the file does not say it or another one is wanted
+    /// The broker's name, if the file has none or you want another
     #[arg(long, value_name = "NAME")]
     name: Option<String>,
-    /// Print the account only
+    /// Print only the import report
     #[arg(long)]
     check: bool,
-    /// Print the account as JSON, for programs
+    /// Print the import report as JSON
     #[arg(long, requires = "check")]
     json: bool,
     /// Where to write the JNDI names.

@@ -9,10 +9,10 @@ use std::io::Write;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
-/// Write a commented production configuration, and make the certificates and the password that it names
+/// Write a commented production configuration, with certificates and an administrator's password
 ///
-/// The certificates are in the folder 'tls' beside the file: an authority of the broker's own, ca.pem, and what it signed.
-/// The password of the user 'admin' is in the file 'secrets/admin' there.
+/// The directory 'tls' beside the file gets a private CA (ca.pem) and the broker's certificate. The password of the user 'admin'
+/// is in 'secrets/admin'.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -21,19 +21,19 @@ Examples:
   postroad init /etc/postroad.toml --name hamburg --host broker.example.org
   postroad init - | less")]
 pub(crate) struct InitCommand {
-    /// Where to; - for standard output
+    /// The file to write; - for standard output
     #[arg(default_value = "postroad.toml", value_name = "FILE")]
     file: PathBuf,
     /// The broker's name, unique in your network
     #[arg(long, default_value = "broker-1")]
     name: String,
-    /// A name or address by which others reach the broker, for its certificate; may be repeated
+    /// A host name or address of the broker, for its certificate; repeatable
     #[arg(long, value_name = "HOST")]
     host: Vec<String>,
     /// With activemq: listeners, auto-creation and defaults as in a stock ActiveMQ
     #[arg(long, value_name = "standard|activemq", default_value = "standard")]
     preset: Preset,
-    /// Overwrite a file that is there
+    /// Overwrite an existing file
     #[arg(long)]
     force: bool,
     /// Write the sample queues, channel and joins as comments

@@ -13,13 +13,13 @@ const PATIENCE: Duration = Duration::from_secs(10);
 /// The rights of the other broker at this one.
 #[derive(Debug, clap::Args)]
 pub(super) struct Allowed {
-    /// What the other broker may do here, and nothing else: send, receive, browse, view; or none
+    /// Permissions of the other broker: send, receive, browse, view; or none
     #[arg(long, value_name = "RIGHT,...", value_delimiter = ',', value_parser = ["send", "receive", "browse", "view", "none"], hide_possible_values = true)]
     allow: Vec<String>,
-    /// Allow it only for this queue, or for all that begin so: ORDERS.>
+    /// Limit them to this queue, or to a prefix such as ORDERS.>
     #[arg(long, value_name = "QUEUE", requires = "allow")]
     queue: Option<String>,
-    /// Allow it only for this topic object or channel
+    /// Limit them to this topic object or channel
     #[arg(long, value_name = "TOPIC", requires = "allow")]
     topic: Option<String>,
 }

@@ -10,7 +10,7 @@ use postroad_api::{JoinView, Remarks};
 use postroad_model::settings::JoinSettings;
 use serde_json::{Map, Value};
 
-/// Joins: what arrives in a channel goes to another channel or queue too
+/// Joins: forward a channel's events to another channel or queue
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -29,9 +29,9 @@ pub(crate) struct JoinCommand {
 
 #[derive(Debug, Subcommand)]
 enum Verb {
-    /// Make a join and print its name; the same again changes nothing
+    /// Create a join and print its name; repeating the command changes nothing
     Create(Creation),
-    /// Change settings; those that are not named stay as they are
+    /// Change the given settings
     Alter {
         #[command(flatten)]
         name: Name,
@@ -57,14 +57,14 @@ enum Verb {
     },
     /// Stop forwarding; events wait
     Pause(Name),
-    /// Forward again, beginning with what waits
+    /// Resume forwarding, starting with the backlog
     Resume(Name),
     #[command(visible_alias = "rm")]
     /// Delete one; prints how many events it had not forwarded
     Delete {
         #[command(flatten)]
         name: Name,
-        /// Forward what waits first
+        /// Forward the backlog first
         #[arg(long)]
         drain: bool,
     },
@@ -78,14 +78,14 @@ struct Name {
 
 #[derive(Debug, Args)]
 struct Creation {
-    /// The channel that is read
+    /// The source channel
     source: String,
-    /// The channel or queue that is written
+    /// The destination channel or queue
     destination: String,
     /// A name, if not SOURCE->DESTINATION
     #[arg(long, conflicts_with = "both")]
     name: Option<String>,
-    /// Make the join back as well
+    /// Also create the reverse join
     #[arg(long)]
     both: bool,
     #[command(flatten)]

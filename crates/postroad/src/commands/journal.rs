@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
-/// The journal: the files in which a broker keeps everything
+/// Verify or salvage the journal, the files in which a broker stores its data
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -22,40 +22,39 @@ pub(crate) struct JournalCommand {
 
 #[derive(Debug, Subcommand)]
 enum Verb {
-    /// Read the journal of a stopped broker from end to end, and name all damage
+    /// Read the whole journal of a stopped broker, and report any corruption
     ///
-    /// Every frame is checked against its checksum, and every place where one must follow another. Nothing is changed.
-    /// A torn end, as kill -9 or a power cut leaves it, is no damage: nothing in it was promised. While a broker has
-    /// the folder open this is refused: what it writes meanwhile would look like damage.
+    /// The checksum and sequence of every frame are checked, and nothing is changed. A torn tail after kill -9 or a power failure
+    /// is not corruption: nothing in it was confirmed. The command refuses to run while a broker uses the directory.
     ///
-    /// Exit code 0 if the journal is sound, 1 if it is damaged, in use or not there.
+    /// The exit code is 0 if the journal is intact, and 1 if it is corrupt, in use or missing.
     Verify(Verify),
-    /// Save every readable message of a damaged journal, and list what is missing
+    /// Recover every readable message of a corrupt journal, and list what is missing
     ///
-    /// The original is moved, unchanged, to DIR.damaged, and a sound folder takes its place. That needs room for all
-    /// stored messages. The list is kept as salvage.txt in the new folder. A member of a cluster becomes a single broker.
-    /// A sound journal is left as it is. If the command is broken off, run it again.
+    /// The original is moved unchanged to DIR.damaged, and a repaired directory replaces it. That needs free space for all stored
+    /// messages. The list is saved there as salvage.txt. A cluster member becomes a single broker. An intact journal is left
+    /// alone. If the command is interrupted, run it again.
     ///
-    /// Exit code 0 if there is a sound folder afterwards, also if messages are missing.
+    /// The exit code is 0 if there is an intact directory afterwards, even if messages are missing.
     Salvage(Salvage),
 }
 
 #[derive(Debug, Args)]
 struct Salvage {
-    /// The broker's data folder
+    /// The broker's data directory
     #[arg(value_name = "DIR")]
     folder: PathBuf,
-    /// Write the sound folder here, and leave DIR where it is: for a mount point, or a failing disk
+    /// Write the repaired directory here, and leave DIR in place: for a mount point or a failing disk
     #[arg(long, value_name = "NEW_DIR")]
     to: Option<PathBuf>,
 }
 
 #[derive(Debug, Args)]
 struct Verify {
-    /// The broker's data folder
+    /// The broker's data directory
     #[arg(value_name = "DIR")]
     folder: PathBuf,
-    /// Print JSON, for programs
+    /// Print JSON
     #[arg(long)]
     json: bool,
 }

@@ -18,13 +18,13 @@ const PERIOD: Duration = Duration::from_secs(2);
 pub(crate) struct ListArgs {
     #[command(flatten)]
     name: Pattern,
-    /// Only where this is so, such as "waits > 100"
+    /// Only rows that match this condition, such as "waits > 100"
     #[arg(long, value_name = "CONDITION")]
     filter: Option<String>,
-    /// Sort by this; with - before it the largest comes first, such as --sort=-waits
+    /// Sort by this column; a leading - sorts in descending order, as in --sort=-waits
     #[arg(long, value_name = "MEMBER", allow_hyphen_values = true)]
     sort: Option<String>,
-    /// Show so many at most
+    /// Maximum number of rows
     #[arg(long, value_name = "COUNT")]
     limit: Option<usize>,
     /// Keep the list on the screen up to date, until Ctrl-C

@@ -29,19 +29,19 @@ pub(crate) struct MemberCommand {
 
 #[derive(Debug, Subcommand)]
 enum Verb {
-    /// Show who leads, who votes, and what each one lacks
+    /// Show the leader, the voters, and each member's replication lag
     List,
-    /// Let another member lead; clients reconnect within a moment
+    /// Transfer leadership to another member; clients reconnect
     Lead {
         /// Its number, as 'member list' shows it
         member: u64,
     },
-    /// Remove a member for good; its broker stops. Empty its folder before it joins again
+    /// Remove a member permanently; its broker stops. Empty its data directory before it rejoins
     Remove {
         /// Its number, as 'member list' shows it
         member: u64,
     },
-    /// Give the members a new secret, so that old disks and backups can't pose as one. All members must be running
+    /// Rotate the cluster secret, so that old disks and backups can't impersonate a member. All members must be running
     RotateSecret,
 }
 

@@ -13,7 +13,7 @@ use postroad_model::fields::Members;
 use postroad_model::settings::NamedObjectSettings;
 use serde_json::Value;
 
-/// Named objects: the broker's memory of where a subscriber is
+/// Named objects: durable subscriptions to a channel
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -41,9 +41,9 @@ Columns:
 
 #[derive(Debug, Subcommand)]
 enum Verb {
-    /// Make one; the same again changes nothing
+    /// Create one; repeating the command changes nothing
     Create(Box<Creation>),
-    /// List all, also those that clients made (durable subscriptions)
+    /// List all, including durable subscriptions created by clients
     #[command(visible_alias = "ls", after_help = LEGEND)]
     List {
         #[command(flatten)]
@@ -58,7 +58,7 @@ enum Verb {
     /// Show the settings and state of one
     #[command(visible_alias = "info")]
     Show(Key),
-    /// Delete one, with its place in the channel
+    /// Delete one, with its position in the channel
     #[command(visible_alias = "rm")]
     Delete {
         #[command(flatten)]
@@ -67,23 +67,23 @@ enum Verb {
         #[arg(long)]
         force: bool,
     },
-    /// Record events as finished
+    /// Remove events from its backlog
     Purge {
         #[command(flatten)]
         key: Key,
         #[command(flatten)]
         which: PurgeArgs,
     },
-    /// Look at the events that it owes
+    /// Show its backlog
     Browse {
         #[command(flatten)]
         key: Key,
         #[command(flatten)]
         which: BrowseArgs,
     },
-    /// Change settings; it keeps what it owes, and another selector applies to later events
+    /// Change settings; the backlog is kept, and a new selector applies to later events
     Alter(Box<Creation>),
-    /// Give it another name
+    /// Rename one
     Rename {
         /// Its channel
         channel: String,
@@ -92,21 +92,21 @@ enum Verb {
         /// Its new name
         to: String,
     },
-    /// Keep its events from consumers; it goes on collecting them
+    /// Pause delivery; it keeps collecting events
     Pause(Key),
-    /// Give consumers its events again
+    /// Resume delivery
     Resume(Key),
     /// Detach its consumers
     Detach(Key),
-    /// Record everything up to an event as finished
+    /// Acknowledge all events up to a given one
     Ack {
         #[command(flatten)]
         key: Key,
-        /// The last event that is finished
+        /// The last event to acknowledge
         #[arg(long, value_name = "ID")]
         up_to: u64,
     },
-    /// Set the event with which it goes on, as far back as the channel has events
+    /// Move its position to any event that the channel still holds
     Seek {
         #[command(flatten)]
         key: Key,

@@ -34,16 +34,16 @@ pub(crate) struct ExplainCommand {
     /// Use of the address
     #[arg(long, value_enum, default_value_t = Use::Put)]
     intent: Use,
-    /// Ask this configuration file, not a broker
+    /// Use this configuration file instead of a running broker
     #[arg(long, value_name = "FILE")]
     with: Option<PathBuf>,
-    /// Ask each broker on the way too, up to the one that has the queue. Of a message: ask all brokers
+    /// Also ask each broker on the route. For a message: ask all brokers
     #[arg(long, conflicts_with_all = ["with", "intent"])]
     trace: bool,
-    /// Of a message: look only into this queue or channel
+    /// For a message: search only this queue or channel
     #[arg(long, value_name = "NAME")]
     r#in: Option<String>,
-    /// Also show the rules that were passed over
+    /// Also show the rules that did not apply
     #[arg(long, short = 'v')]
     verbose: bool,
 }
@@ -180,7 +180,7 @@ fn explain_with(file: &FilePath, address: &str, intent: Intent, verbose: bool) -
         .map_err(|refusal| Failure::failed(refusal.to_string()))
 }
 
-/// The network: which brokers are linked, and what their consumers want
+/// Show the network's topology, routes and consumer demand
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -197,19 +197,19 @@ pub(crate) struct NetCommand {
 
 #[derive(Debug, Subcommand)]
 enum Verb {
-    /// Show the brokers that links lead to, with the shortest way to each, and all links
+    /// Show the reachable brokers, the shortest route to each, and all links
     Topology,
     /// Show which brokers have consumers, and for which queues
     Demand,
-    /// Show over which links messages of a queue go to consumers at other brokers, the best one first
+    /// Show the routes from a queue to its remote consumers, the best one first
     Routes {
         /// The queue
         queue: String,
-        /// Brokers that a message has passed, as A,B: it visits none of them again
+        /// Brokers that a message has already passed, as A,B; it does not revisit them
         #[arg(long, value_name = "BROKERS", default_value = "", hide_default_value = true)]
         passed: String,
     },
-    /// Show messages that can't go to the brokers which want them, and why
+    /// Show messages that can't reach their remote consumers, and why
     Stuck,
 }
 

@@ -31,14 +31,14 @@ pub(crate) struct PolicyCommand {
 
 #[derive(Debug, Subcommand)]
 enum Verb {
-    /// Define one; it applies at once to existing and future destinations
+    /// Create one; it applies immediately to existing and future destinations
     Create {
         #[command(flatten)]
         definition: Box<Definition<Flags<PolicySettings>>>,
         #[command(flatten)]
         caution: Caution,
     },
-    /// Change settings; those that are not named stay as they are
+    /// Change the given settings
     Alter {
         #[command(flatten)]
         definition: Box<Definition<Flags<PolicySettings>>>,

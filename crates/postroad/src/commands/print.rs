@@ -72,7 +72,7 @@ pub(crate) fn progress(total: Option<u64>, template: &str) -> ProgressBar {
 /// `--json` of a command that asks no broker.
 #[derive(Clone, Copy, Debug, clap::Args)]
 pub(crate) struct Form {
-    /// Print JSON, for programs
+    /// Print JSON
     #[arg(long, global = true)]
     pub(crate) json: bool,
 }

@@ -7,7 +7,7 @@ use clap::{Args, Subcommand};
 use postroad_api::{RetirementView, Topology};
 use serde_json::{Map, Value};
 
-/// Other brokers of the network: retire one that is gone for good
+/// Retire a broker that has left the network permanently
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -23,21 +23,21 @@ pub(crate) struct BrokerCommand {
 
 #[derive(Debug, Subcommand)]
 enum Verb {
-    /// Stop keeping messages for a broker, and delete the links to it. Without an option, messages that wait become dead letters
+    /// Stop keeping messages for a broker, and delete the links to it. By default, waiting messages become dead letters
     Retire(Retire),
 }
 
 #[derive(Debug, Args)]
 struct Retire {
-    /// The broker that is gone
+    /// The broker to retire
     name: String,
     /// Send the messages to this broker, which also takes over the name
     #[arg(long, value_name = "BROKER", conflicts_with = "discard")]
     to: Option<String>,
-    /// Discard the messages, unless more than so many wait
+    /// Discard the messages, unless more than this many are waiting
     #[arg(long, value_name = "NUMBER")]
     discard: Option<u64>,
-    /// Only show what waits
+    /// Only show the waiting messages
     #[arg(long)]
     dry_run: bool,
 }

@@ -11,10 +11,10 @@ use serde_json::Value;
 /// The action for them.
 #[derive(Debug, Args)]
 pub(crate) struct ScheduledArgs {
-    /// Cancel the ones with these numbers instead of showing any
+    /// Cancel the messages with these numbers
     #[arg(long, value_name = "NUMBER,...", value_delimiter = ',')]
     cancel: Vec<u64>,
-    /// Show at most so many
+    /// Maximum number to show
     #[arg(long, value_name = "N", default_value_t = 1_000, conflicts_with = "cancel")]
     max: u32,
 }

@@ -6,7 +6,7 @@ use super::print::{self, cell};
 use clap::Args;
 use postroad_api::Overview;
 
-/// Show what a broker is and does
+/// Show a broker's identity, state and alarms
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:

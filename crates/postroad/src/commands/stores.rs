@@ -61,15 +61,15 @@ pub(crate) struct QueueCommand {
 enum QueueVerb {
     #[command(flatten)]
     Common(Verb<Flags<QueueSettings>>),
-    /// Give consumers no more messages until it is resumed; producers go on
+    /// Pause delivery to consumers; producers can still send
     Pause(Name),
-    /// Give consumers messages again
+    /// Resume delivery to consumers
     Resume(Name),
-    /// Move messages to another queue or a channel; none is lost, none is doubled
+    /// Move messages to another queue or a channel, without loss or duplicates
     Move {
-        /// The queue that holds them
+        /// The source queue
         from: String,
-        /// Where to, also at another broker: QUEUE@BROKER
+        /// The destination; QUEUE@BROKER for another broker
         to: String,
         #[command(flatten)]
         which: PurgeArgs,
@@ -86,17 +86,17 @@ Columns:
 
 #[derive(Debug, Subcommand)]
 enum Verb<S: Args> {
-    /// Define one; what exists with the same settings is left as it is
+    /// Create one; nothing changes if it exists with the same settings
     ///
-    /// Example, behind 'postroad queue' or 'postroad channel': create orders --type persistent --capacity 100000 --ttl 7d
+    /// Example, after 'postroad queue' or 'postroad channel': create orders --type persistent --capacity 100000 --ttl 7d
     Create {
         #[command(flatten)]
         definition: Definition<S>,
-        /// Also a queue beside a channel of its name: clients that name no kind then reach the queue, not the channel
+        /// Create a queue even if a channel has its name; clients that specify no kind then reach the queue
         #[arg(long)]
         force: bool,
     },
-    /// Change settings; those that are not named stay as they are
+    /// Change the given settings
     Alter {
         #[command(flatten)]
         definition: Definition<S>,
@@ -107,13 +107,13 @@ enum Verb<S: Args> {
     /// Show the settings and state of one
     #[command(visible_alias = "info")]
     Show(Name),
-    /// List all, or those whose names match; with a condition or an order: how fast they work, and why messages wait
+    /// List all, or those whose names match; with a condition or a sort order, also show rates and why messages wait
     #[command(visible_alias = "ls", after_help = LEGEND)]
     List(ListArgs),
-    /// Delete one; asks before messages go with it. 'postroad undelete' brings them back
+    /// Delete one; asks first if it holds messages. 'postroad undelete' restores it
     #[command(visible_alias = "rm")]
     Delete(Deletion),
-    /// Remove events for good; asks first on a terminal
+    /// Remove messages permanently; asks first on a terminal
     Purge {
         #[command(flatten)]
         name: Name,
@@ -123,18 +123,18 @@ enum Verb<S: Args> {
         #[arg(long, short)]
         yes: bool,
     },
-    /// Write its messages as JSON Lines, and leave them there
+    /// Write its messages as JSON Lines without consuming them
     Export(ExportArgs),
     /// Send the messages of an export, or lines like {"body": "text", "properties": {"region": "EU"}}
     Import(ImportArgs),
-    /// Look at events without taking them
+    /// Show messages without consuming them
     Browse {
         #[command(flatten)]
         name: Name,
         #[command(flatten)]
         which: BrowseArgs,
     },
-    /// Look at messages that wait for their delivery time, or cancel some
+    /// Show or cancel scheduled (delayed) messages
     Scheduled {
         #[command(flatten)]
         name: Name,

@@ -10,27 +10,27 @@ use std::path::PathBuf;
 
 #[derive(Debug, Args)]
 struct TargetFlags {
-    /// The broker: http://HOST[:8161] or amqp://HOST[:5672], with TLS https:// or amqps://. Commands of clients ask an HTTP
-    /// listener for a WebSocket; those of operators take port 8161 of an AMQP host. Of several URLs with commas between
-    /// them, the first that is ready is taken [default: this machine]
+    /// The broker: http://HOST[:8161] or amqp://HOST[:5672], with TLS https:// or amqps://. Messaging commands use WebSocket with
+    /// an HTTP URL; management commands use port 8161 with an AMQP URL. Of several comma-separated URLs, the first ready one is
+    /// used [default: this machine]
     #[arg(long, global = true, env = "POSTROAD_URL", value_name = "URL")]
     url: Option<String>,
-    /// The broker and the login that 'postroad context add' has kept under this name
+    /// Use the broker and credentials that 'postroad context add' saved under this name
     #[arg(long, global = true, value_name = "NAME")]
     context: Option<String>,
     /// The user to log in as
     #[arg(long, global = true, env = "POSTROAD_USER", value_name = "NAME")]
     user: Option<String>,
-    /// The user's password; better given in the environment, where other users can't see it
+    /// The user's password; prefer the environment variable, which other users can't see
     #[arg(long, global = true, env = "POSTROAD_PASSWORD", value_name = "PASSWORD", hide_env_values = true)]
     password: Option<String>,
     /// The file that holds the user's password
     #[arg(id = "login_password_file", long = "password-file", global = true, value_name = "FILE")]
     password_file: Option<PathBuf>,
-    /// With TLS: the authorities that the broker's certificate must come from, as a PEM file; else the system's
+    /// CA certificates (PEM) used to verify the broker; the default is the system's
     #[arg(long, global = true, env = "POSTROAD_CA", value_name = "FILE")]
     ca: Option<PathBuf>,
-    /// With TLS: the client certificate to log in with, as a PEM file
+    /// Client certificate (PEM) for mutual TLS
     #[arg(long, global = true, env = "POSTROAD_TLS_CERT", value_name = "FILE")]
     tls_cert: Option<PathBuf>,
     /// The private key of that certificate, as a PEM file

@@ -34,7 +34,7 @@ pub(crate) struct TopicCommand {
 enum TopicVerb {
     #[command(flatten)]
     Plain(Verb<TopicSettings>),
-    /// Show what holds for topics and where that is set, how many subscribers they have, and what is retained
+    /// Show the effective settings of topics, their subscribers and their retained publications
     Status {
         /// A topic string, or a filter with + and #
         topic: String,
@@ -76,11 +76,11 @@ fn inherited(Inherited { value, from }: &Inherited<impl serde::Serialize>) -> St
     from.as_ref().map_or_else(|| cell(value), |from| format!("{} ({})", cell(value), cell(from)))
 }
 
-/// Streams: queues on which queued programs publish and subscribe
+/// Streams: queues for IBM MQ's queued publish/subscribe commands
 #[derive(Debug, Args)]
 #[command(after_help = "\
 A stream is a queue that takes command messages of IBM MQ (MQRFH, MQRFH2), and a topic object of the same name.
-All other programs use the same topics as topic-object://STREAM/TOPIC.
+Other applications use the same topics as topic-object://STREAM/TOPIC.
 
 Examples:
   postroad stream create Sport
@@ -98,15 +98,15 @@ pub(crate) struct StreamCommand {
 enum StreamVerb {
     #[command(flatten)]
     Plain(Verb<StreamSettings>),
-    /// Say which streams are not complete, or share topics with other programs
+    /// Report streams that are incomplete, or share topics with other applications
     Check {
-        /// Also compare the streams of all brokers that links lead to
+        /// Also compare the streams of all reachable brokers
         #[arg(long)]
         network: bool,
     },
 }
 
-/// Subscriptions: what is published goes into a queue
+/// Subscriptions: copy a topic's publications to a queue
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:

@@ -7,10 +7,10 @@ use clap::{Args, Subcommand};
 use postroad_api::TransactionView;
 use serde_json::Map;
 
-/// XA transactions that are prepared, and wait for their transaction manager
+/// Prepared (in-doubt) XA transactions
 ///
-/// A manager that starts again ends them by itself. Decide one by hand only if its manager is gone for good, and decide as the
-/// other resources of the transaction did.
+/// A transaction manager completes them when it restarts. Decide one by hand only if its manager is permanently lost, and decide
+/// as the transaction's other resources did.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -28,12 +28,12 @@ pub(crate) struct TransactionCommand {
 enum Verb {
     /// Show them, the oldest first
     List,
-    /// Store the messages that one has sent, and finish those that it has received
+    /// Commit one: store the messages that it sent, and remove those that it received
     Commit {
         /// Its id, as 'transaction list' shows it
         id: String,
     },
-    /// Drop the messages that one has sent, and deliver those again that it has received
+    /// Roll one back: drop the messages that it sent, and redeliver those that it received
     Rollback {
         /// Its id, as 'transaction list' shows it
         id: String,

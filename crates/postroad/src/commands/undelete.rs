@@ -7,10 +7,10 @@ use clap::Args;
 use postroad_api::{DeletedView, Remarks};
 use serde_json::Map;
 
-/// Bring back a deleted queue or channel with its messages; without a name, list those that are kept
+/// Restore a deleted queue or channel with its messages; without a name, list those that can be restored
 ///
 /// A store that is deleted with messages is kept for a day (keep_deleted of [broker]), unless its space is needed. Its joins and
-/// named objects come back with it, and go on where they stood.
+/// named objects are restored at their former positions.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -24,10 +24,10 @@ pub(crate) struct UndeleteCommand {
     /// Its number in the list, where several had this name
     #[arg(long, requires = "name")]
     number: Option<u64>,
-    /// Bring it back under another name
+    /// Restore it under another name
     #[arg(long, value_name = "NAME", requires = "name")]
     r#as: Option<String>,
-    /// Remove it for good instead
+    /// Remove it permanently instead
     #[arg(long, requires = "name", conflicts_with = "as")]
     forget: bool,
     #[command(flatten)]

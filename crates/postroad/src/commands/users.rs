@@ -10,12 +10,12 @@ use postroad_model::definition::UserSettings;
 use serde_json::{Map, Value, json};
 use std::path::PathBuf;
 
-/// Users: who may log in, and to which groups they belong
+/// Users and their groups
 #[derive(Debug, Args)]
 // Here --password-file is that of the user who is made or changed.
 #[command(mut_arg("login_password_file", |arg| arg.long("login-password-file")))]
 #[command(after_help = "\
-Rights are given to groups and users with 'postroad authority'. Members of the group 'admin' may do everything. Users of the
+Grant permissions to groups and users with 'postroad authority'. Members of the group 'admin' may do everything. Users of the
 configuration file are shown here, and changed there.
 
 Examples:
@@ -33,20 +33,20 @@ pub(crate) struct UserCommand {
 
 #[derive(Debug, Subcommand)]
 enum Verb {
-    /// Make a user
+    /// Create a user
     Create {
         #[command(flatten)]
         name: Name,
         #[command(flatten)]
         settings: Settings,
     },
-    /// Change settings; those that are not named stay as they are
+    /// Change the given settings
     Alter {
         #[command(flatten)]
         name: Name,
         #[command(flatten)]
         settings: Settings,
-        /// Make a new password, and print it
+        /// Generate a new password, and print it
         #[arg(long, conflicts_with = "password_file")]
         new_password: bool,
     },

@@ -33,33 +33,37 @@ const STORES: &[Family<StoreCount>] = &[
     ("store_depth", false, "Events stored", |s| s.depth.into()),
     ("store_bytes", false, "Bytes of the messages stored", |s| s.bytes.into()),
     ("store_consumers", false, "Consumers attached", |s| s.consumers as i128),
-    ("store_in_delivery", false, "Deliveries without outcome", |s| s.in_delivery.into()),
-    ("store_scheduled", false, "Messages that wait for their delivery time", |s| s.scheduled.into()),
+    ("store_in_delivery", false, "Unacknowledged deliveries", |s| s.in_delivery.into()),
+    ("store_scheduled", false, "Scheduled messages", |s| s.scheduled.into()),
     ("store_paused", false, "1 while a queue is paused", |s| s.paused.into()),
     ("store_last_event_id", false, "Newest event id given", |s| s.last_event_id.into()),
     ("store_stored", true, "Events stored", |s| s.counters.stored_total.into()),
     ("store_delivered", true, "Deliveries sent", |s| s.counters.delivered_total.into()),
-    ("store_acked", true, "Events finished by consumers", |s| s.counters.acked_total.into()),
+    ("store_acked", true, "Events acknowledged by consumers", |s| s.counters.acked_total.into()),
     ("store_redelivered", true, "Deliveries sent again", |s| s.counters.redelivered_total.into()),
     ("store_returned", true, "Deliveries that consumers returned", |s| s.counters.returned_total.into()),
     ("store_expired", true, "Events expired", |s| s.counters.expired_total.into()),
     ("store_evicted", true, "Events evicted by capacity", |s| s.counters.evicted_total.into()),
     ("store_refused", true, "Publishes refused", |s| s.counters.refused_total.into()),
-    ("store_deduplicated", true, "Repeated message-ids not stored", |s| s.counters.deduplicated_total.into()),
+    ("store_deduplicated", true, "Messages dropped as duplicates by message-id", |s| {
+        s.counters.deduplicated_total.into()
+    }),
     ("store_dead_lettered", true, "Events dead-lettered", |s| s.counters.dead_lettered_total.into()),
-    ("store_undecidable", true, "Copies too old to be judged", |s| s.counters.undecidable_total.into()),
+    ("store_undecidable", true, "Events too old for duplicate detection", |s| {
+        s.counters.undecidable_total.into()
+    }),
 ];
 
 const JOINS: &[Family<JoinView>] = &[
     ("join_lag_events", false, "Source events behind the newest", |j| j.lag_events.into()),
     ("join_forwarded", true, "Events stored at the destination", |j| j.counters.forwarded_total.into()),
-    ("join_filtered", true, "Events that the filter kept back", |j| j.counters.filtered_total.into()),
-    ("join_duplicate", true, "Events that the destination had", |j| j.counters.duplicate_total.into()),
+    ("join_filtered", true, "Events that did not match the filter", |j| j.counters.filtered_total.into()),
+    ("join_duplicate", true, "Events dropped as duplicates", |j| j.counters.duplicate_total.into()),
     ("join_hop_stopped", true, "Events stopped by the hop limit", |j| j.counters.hop_stopped_total.into()),
     ("join_split_horizon", true, "Events not sent back", |j| j.counters.split_horizon_total.into()),
-    ("join_expired", true, "Events whose time was over", |j| j.counters.expired_total.into()),
-    ("join_dead_lettered", true, "Events refused for good", |j| j.counters.dead_lettered_total.into()),
-    ("join_retried", true, "Tries of a blocked destination", |j| j.counters.retried_total.into()),
+    ("join_expired", true, "Events that expired", |j| j.counters.expired_total.into()),
+    ("join_dead_lettered", true, "Events refused permanently", |j| j.counters.dead_lettered_total.into()),
+    ("join_retried", true, "Retries at a blocked destination", |j| j.counters.retried_total.into()),
     ("join_hop_refresh_missed", true, "Hop limits raised too late", |j| {
         j.counters.hop_refresh_missed_total.into()
     }),
@@ -67,18 +71,20 @@ const JOINS: &[Family<JoinView>] = &[
 
 const LINKS: &[Family<LinkLine>] = &[
     ("link_up", false, "Whether the link runs", |l| l.runs().into()),
-    ("link_enabled", false, "Whether the link is to run", |l| l.enabled.into()),
-    ("link_waiting", false, "Messages that the neighbour was not sent yet", |l| l.view.waiting.into()),
-    ("link_unconfirmed", false, "Messages that the neighbour has not confirmed", |l| l.view.given.into()),
-    ("link_oldest_seconds", false, "Age of the oldest message for the neighbour", |l| {
+    ("link_enabled", false, "Whether the link is enabled", |l| l.enabled.into()),
+    ("link_waiting", false, "Messages that the peer broker was not sent yet", |l| l.view.waiting.into()),
+    ("link_unconfirmed", false, "Messages that the peer broker has not confirmed", |l| l.view.given.into()),
+    ("link_oldest_seconds", false, "Age of the oldest message for the peer broker", |l| {
         (l.view.oldest_ms.unwrap_or(0) / 1_000).into()
     }),
-    ("link_forwarded", true, "Messages that the neighbour has confirmed", |l| l.view.forwarded_total.into()),
+    ("link_forwarded", true, "Messages that the peer broker has confirmed", |l| {
+        l.view.forwarded_total.into()
+    }),
 ];
 
 const BRIDGES: &[Family<BridgeLine>] = &[
     ("bridge_up", false, "Whether the bridge is connected", |b| b.runs().into()),
-    ("bridge_enabled", false, "Whether the bridge is to run", |b| b.enabled.into()),
+    ("bridge_enabled", false, "Whether the bridge is enabled", |b| b.enabled.into()),
     ("bridge_waiting", false, "Messages that the server was not sent yet", |b| b.view.waiting.into()),
     ("bridge_unconfirmed", false, "Messages that the server has not confirmed", |b| b.view.given.into()),
     ("bridge_oldest_seconds", false, "Age of the oldest message for the server", |b| {
@@ -94,30 +100,34 @@ const BRIDGES: &[Family<BridgeLine>] = &[
     ("bridge_looped", true, "Messages that had been at the other end", |b| {
         b.view.counters.looped_total.into()
     }),
-    ("bridge_rejected", true, "Messages that the server refused for good", |b| {
+    ("bridge_rejected", true, "Messages that the server refused permanently", |b| {
         b.view.counters.rejected_total.into()
     }),
 ];
 
 /// Metrics of a channel and a neighbour.
 const INTEREST: &[Family<(String, InterestedView)>] = &[
-    ("interest_subscribed", false, "Whether the neighbour has subscribers", |(_, to)| to.subscribers.into()),
-    ("interest_waiting", false, "Events that wait for the neighbour", |(_, to)| to.waiting.into()),
-    ("interest_forwarded", true, "Events for the neighbour", |(_, to)| to.forwarded_total.into()),
+    ("interest_subscribed", false, "Whether the peer broker has subscribers", |(_, to)| {
+        to.subscribers.into()
+    }),
+    ("interest_waiting", false, "Events that wait for the peer broker", |(_, to)| to.waiting.into()),
+    ("interest_forwarded", true, "Events for the peer broker", |(_, to)| to.forwarded_total.into()),
 ];
 
 const OBJECTS: &[Family<ObjectView>] = &[
-    ("object_backlog", false, "Events owed", |o| o.backlog.into()),
+    ("object_backlog", false, "Events in the backlog", |o| o.backlog.into()),
     ("object_outstanding_events", false, "Events not acknowledged, -1 if not shared", |o| {
         o.outstanding_events.into()
     }),
-    ("object_in_delivery", false, "Deliveries without outcome", |o| o.in_delivery.into()),
+    ("object_in_delivery", false, "Unacknowledged deliveries", |o| o.in_delivery.into()),
     ("object_stranded", false, "Events that the consumer refused or passed over", |o| o.stranded.into()),
-    ("object_last_event_id", false, "Highest event with nothing owed below", |o| o.last_event_id.into()),
+    ("object_last_event_id", false, "Event id up to which everything is acknowledged", |o| {
+        o.last_event_id.into()
+    }),
     ("object_consumers", false, "Consumers attached", |o| o.consumers.len() as i128),
     ("object_redelivered", true, "Deliveries sent again", |o| o.redelivered.into()),
     ("object_dead_lettered", true, "Events dead-lettered", |o| o.dead_lettered.into()),
-    ("object_skipped", true, "Owed events removed undelivered", |o| o.skipped_events.into()),
+    ("object_skipped", true, "Events removed from the backlog undelivered", |o| o.skipped_events.into()),
 ];
 
 const BROKER: &[Family<StatusView>] = &[
@@ -143,7 +153,7 @@ const BROKER: &[Family<StatusView>] = &[
 
 /// The leader's view of each member, with the member's number as text.
 const MEMBERS: &[Family<(String, MemberView)>] = &[
-    ("member_reached", false, "Whether the member answers its leader", |(_, m)| m.reached.into()),
+    ("member_reached", false, "Whether the member responds to its leader", |(_, m)| m.reached.into()),
     ("member_behind_entries", false, "Entries of the log that the member lacks", |(_, m)| m.behind.into()),
 ];
 
@@ -330,7 +340,7 @@ impl Page {
     }
 
     fn join_states(&mut self, joins: &[&JoinView]) {
-        self.family("join_state", "stateset", "What a join does now");
+        self.family("join_state", "stateset", "State of the join");
         for join in joins {
             for state in JoinState::ALL {
                 let labels = [("join", join.name.as_str()), ("postroad_join_state", state.as_str())];
@@ -385,11 +395,11 @@ impl Page {
 
     fn process(&mut self, process: &Process<'_>) {
         let Process { name, started, machine, certificate_expires, sync } = process;
-        self.family("build", "info", "The program");
+        self.family("build", "info", "Version of the broker");
         self.sample("build_info", &[("version", env!("CARGO_PKG_VERSION")), ("broker", name)], 1);
         self.gauge("uptime_seconds", "Seconds since the start", Some(started.elapsed().as_secs()));
-        self.gauge("disk_size_bytes", "Size of the disk with the data folder", machine.disk_bytes);
-        self.gauge("disk_free_bytes", "Free room on that disk", machine.disk_free_bytes);
+        self.gauge("disk_size_bytes", "Size of the disk with the data directory", machine.disk_bytes);
+        self.gauge("disk_free_bytes", "Free space on that disk", machine.disk_free_bytes);
         self.gauge(
             "memory_bytes",
             "Resident memory of the process, without mapped files",

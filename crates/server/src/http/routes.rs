@@ -76,15 +76,15 @@ fn change(
 /// All routes below `/api/v1`.
 pub(super) fn table(app: &App) -> Vec<Route> {
     let mut routes = vec![
-        look("/overview", "This broker at one look", get(overview::overview)).about(Subject::Any),
-        look("/network", "The whole network at one look", get(overview::network)).about(Subject::Any),
+        look("/overview", "Overview of this broker", get(overview::overview)).about(Subject::Any),
+        look("/network", "Overview of the network", get(overview::network)).about(Subject::Any),
         look("/activity", "Recent events", get(overview::activity)).about(Subject::Any),
         look("/status", "Identity and state of the broker", get(status::status)),
-        look("/rights", "The caller's rights for the broker, a queue or a topic", get(rights::own))
+        look("/rights", "The caller's permissions for the broker, a queue or a topic", get(rights::own))
             .about(Subject::Any),
         look("/openapi.json", "This interface as an OpenAPI document", get(super::openapi::show))
             .about(Subject::Any),
-        look("/clients", "Clients with what they send, take and hold", get(clients::list))
+        look("/clients", "Clients with their producers and consumers", get(clients::list))
             .about(Subject::Any),
         look("/clients/{number}", "One client", get(clients::show)).about(Subject::Any),
         change(
@@ -116,12 +116,12 @@ pub(super) fn table(app: &App) -> Vec<Route> {
     routes.extend(of_definitions::<TopicSettings>("topics"));
     let string = "/topic-strings/{topic}";
     routes.push(
-        look(string, "What holds for a topic, or for those of a filter", get(topics::status))
+        look(string, "Effective settings of a topic, or of those that match a filter", get(topics::status))
             .in_turns()
             .about(Subject::Topic),
     );
     routes.push(
-        look(format!("{string}/subscriptions"), "Who gets what is published there", get(topics::matches))
+        look(format!("{string}/subscriptions"), "Subscriptions that match a topic", get(topics::matches))
             .in_turns()
             .about(Subject::Topic),
     );
@@ -158,7 +158,7 @@ fn of_other_brokers() -> Vec<Route> {
 
 fn of_statistics() -> Vec<Route> {
     vec![
-        look("/stores", "Queues and channels with their present rates", get(busy::list)).about(Subject::Any),
+        look("/stores", "Queues and channels with their current rates", get(busy::list)).about(Subject::Any),
         look("/stores/{kind}/{name}", "One queue or channel", get(busy::show)).about(Subject::Store),
         look(
             "/stores/{kind}/{name}/history",
@@ -173,17 +173,18 @@ fn of_statistics() -> Vec<Route> {
 /// Routes for the network of brokers, and the decisions in it.
 fn of_network() -> Vec<Route> {
     vec![
-        look("/explain", "The way of messages to an address, and the reason", get(network::explain))
+        look("/explain", "The route of messages to an address, and the reason", get(network::explain))
             .about(Subject::Any),
-        look("/explain/message", "The places of a message, and the reasons", get(trace::message))
+        look("/explain/message", "The locations of a message, and the reasons", get(trace::message))
             .about(Subject::Any),
         look(
             "/explain/right",
-            "Decision about a user's right, with the entry that decides",
+            "Whether a user has a permission, and the ACL entry that decides",
             get(rights::explain),
         )
         .about(Subject::Any),
-        look("/network/topology", "Brokers, links, and the way to each", get(network::topology)).in_turns(),
+        look("/network/topology", "Brokers, links, and the route to each broker", get(network::topology))
+            .in_turns(),
         look("/network/demand", "Consumers at other brokers, by queue", get(network::demand))
             .about(Subject::Any)
             .in_turns(),
@@ -250,7 +251,7 @@ fn of_files() -> Vec<Route> {
         look("/backups/{id}/segments/{number}/digest", "The SHA-256 of a segment", get(backups::digest))
             .needs(Right::Manage),
         change("DELETE", "/backups/{id}", "End backup {id}", delete(backups::end)),
-        look("/deleted", "Deleted queues and channels that can be brought back", get(deleted::list))
+        look("/deleted", "Deleted queues and channels that can be restored", get(deleted::list))
             .about(Subject::Any)
             .in_turns(),
         change(
@@ -302,8 +303,7 @@ fn of_bridges() -> [Route; 7] {
 /// Routes for the interest of neighbours' subscribers.
 fn of_interest() -> Vec<Route> {
     vec![
-        look("/interest", "Channels that go to neighbours with subscribers", get(interest::list))
-            .about(Subject::Any),
+        look("/interest", "Channels that are forwarded by interest", get(interest::list)).about(Subject::Any),
         look(
             "/interest/explain",
             "The reason why a channel crosses a link, or does not",
@@ -408,7 +408,7 @@ fn stores_of(app: &App, kind: StoreKind, noun: &str) -> Vec<Route> {
             get(stores::body),
         )
         .needs(Right::Browse),
-        route("GET", "/{name}/scheduled", "Messages that wait for their time".into(), get(scheduled::list))
+        route("GET", "/{name}/scheduled", "Scheduled messages".into(), get(scheduled::list))
             .needs(Right::Browse),
         route(
             "DELETE",
@@ -437,7 +437,7 @@ fn of_users() -> [Route; 7] {
 fn of_members() -> [Route; 5] {
     let removes = "Remove member {member} from the cluster";
     [
-        look("/members", "The machines of this cluster", get(members::list)),
+        look("/members", "The members of this cluster", get(members::list)),
         change("POST", "/members", "Let another machine join", post(members::join)),
         change("POST", "/members/secret", "Give the members a new secret", post(members::rotate_secret)),
         change("DELETE", "/members/{member}", removes, delete(members::remove)),
@@ -513,7 +513,7 @@ fn of_named_objects() -> Vec<Route> {
         post_to(owned, "detach", format!("Detach the consumers of {subscription}"), post(detach::<Owned>)),
         post_to(owned, "seek", format!("Set the position of {subscription}"), post(seek::<Owned>)),
         post_to(owned, "ack", format!("Finish events of {subscription}"), post(acknowledge::<Owned>)),
-        look("/subscriptions", "Named objects that clients made", get(named_objects::list_subscriptions))
+        look("/subscriptions", "Durable subscriptions of clients", get(named_objects::list_subscriptions))
             .in_turns(),
         look(owned, "One subscription of a client", get(show::<Owned>)),
         change(
@@ -545,7 +545,7 @@ fn of_messages() -> Vec<Route> {
             "Store messages of an ActiveMQ broker",
             post(super::backlogs::drain).layer(limit),
         ),
-        look("/dead-letters", "Dead letters by their causes", get(causes::causes))
+        look("/dead-letters", "Dead letters grouped by cause", get(causes::causes))
             .about(Subject::Any)
             .in_turns(),
         change(

@@ -13,13 +13,12 @@ use postroad_api::{
     Change, Changed, Declared, DefinitionView, Difference, Discard, Proposal, Refused, Reload, Request,
     Response, Thing, Written,
 };
-use postroad_config::{Config, Definition, LimitSettings, LogSettings, SecurityMode};
+use postroad_config::{Config, Definition, SecurityMode};
 use postroad_durable::DurableEngine;
 use postroad_engine::Now;
 use postroad_model::definition::{LinkSettings, Noun, Plain, UserSettings};
 use postroad_model::id::StoreKey;
 use postroad_model::refusal::{Code, Refusal};
-use postroad_model::settings::BrokerSettings;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -507,33 +506,7 @@ impl ReadFile {
 
     /// The parts in which a file differs from the one that the broker started with, and that count from a start on.
     pub(crate) fn needs_restart(&self, config: &Config) -> Vec<String> {
-        let Some(started) = &self.started else { return Vec::new() };
-        let mut broker =
-            BrokerSettings { defaults: config.broker.defaults.clone(), ..started.broker.clone() };
-        broker.follow(&config.broker);
-        let of_limits = |it: &BrokerSettings| (it.memory, it.client_memory, it.cache, it.max_pending);
-        let has_new_limits = of_limits(&broker) != of_limits(&config.broker);
-        (broker.memory, broker.client_memory, broker.cache, broker.max_pending) = of_limits(&config.broker);
-        broker.max_connections = config.broker.max_connections;
-        let of_mqtt = |it: &LimitSettings| (it.max_session_expiry, it.show_sender, it.sys_interval);
-        let mut limits = LimitSettings { sized: config.limits.sized, ..started.limits.clone() };
-        (limits.max_session_expiry, limits.show_sender, limits.sys_interval) = of_mqtt(&config.limits);
-        let parts = [
-            ("[broker]", broker != config.broker),
-            ("data_dir", started.data_dir != config.data_dir),
-            ("dlq_expose_properties or dlq_compat", started.dead_letters != config.dead_letters),
-            ("[cluster]", started.cluster != config.cluster),
-            ("[storage]", started.storage != config.storage),
-            ("[limits]", has_new_limits || limits != config.limits),
-            ("[mqtt]", of_mqtt(&started.limits) != of_mqtt(&config.limits)),
-            ("[proxy]", started.proxy != config.proxy),
-            ("[log]", LogSettings { level: config.log.level, ..started.log.clone() } != config.log),
-            ("[traces]", started.traces != config.traces),
-            ("[security]", started.security != config.security),
-            ("[[listener]]", started.listeners != config.listeners),
-        ];
-        let changed = parts.into_iter().filter(|(_, differs)| *differs);
-        changed.map(|(part, _)| part.to_owned()).collect()
+        self.started.as_ref().map(|started| started.needs_restart(config)).unwrap_or_default()
     }
 }
 

@@ -48,45 +48,45 @@ pub(crate) struct BenchArgs {
     /// Bytes of each body, at least 16.
     #[arg(long, value_name = "BYTES", default_value_t = 1024)]
     size: usize,
-    /// Messages that survive a restart of the broker; this is the default.
+    /// Send persistent messages; this is the default.
     #[arg(long, overrides_with = "non_persistent")]
     persistent: bool,
-    /// Messages that may be lost when the broker stops.
+    /// Send non-persistent messages.
     #[arg(long, overrides_with = "persistent")]
     non_persistent: bool,
-    /// Spread the messages over so many message groups.
+    /// Spread the messages over this many message groups.
     #[arg(long, value_name = "N", default_value_t = 0)]
     groups: u16,
     /// Send and receive settled: no confirms, no acknowledgements.
     #[arg(long)]
     presettled: bool,
-    /// How many messages of each producer may wait for their confirm.
+    /// Maximum number of unconfirmed messages per producer.
     #[arg(long, value_name = "N", default_value_t = 1000, value_parser = clap::value_parser!(u32).range(1..))]
     window: u32,
-    /// Send so many messages in each transaction, and begin the next one when that is committed.
+    /// Send this many messages per transaction, one transaction at a time.
     #[arg(long, value_name = "N", conflicts_with_all = ["presettled", "rate"],
           value_parser = clap::value_parser!(u32).range(1..))]
     transaction: Option<u32>,
     /// The consumers share this named object of the channel, ADDRESS::NAME: each message goes to one of them.
     #[arg(long, value_name = "NAME", requires = "topic")]
     shared: Option<String>,
-    /// Durable subscriptions of the topic that are made first and have no consumer.
+    /// Number of durable subscriptions without a consumer to create on the topic first.
     #[arg(long, value_name = "N", default_value_t = 0, requires = "topic")]
     subscriptions: u32,
-    /// Each of these subscriptions has a filter of its own in place of the topic: ADDRESS/NUMBER/#.
+    /// Give each of those subscriptions its own filter: ADDRESS/NUMBER/#.
     #[arg(long, requires = "subscriptions")]
     wildcards: bool,
-    /// How many messages all producers together may be ahead of the consumers; without it a backlog may grow for as long
-    /// as the run takes, which with --presettled nothing else bounds.
+    /// Maximum number of messages by which the producers may lead the consumers. Without it, the backlog of a --presettled run is
+    /// unbounded.
     #[arg(long, value_name = "N", conflicts_with = "topic", value_parser = clap::value_parser!(u64).range(1..))]
     ahead: Option<u64>,
-    /// How many messages may be sent ahead to each consumer.
+    /// Prefetch of each consumer.
     #[arg(long, value_name = "N", default_value_t = 1000, value_parser = clap::value_parser!(u32).range(1..))]
     credit: u32,
-    /// Let the broker send so many messages more to each consumer than it may: for brokers that count wrong.
+    /// Tolerate this many messages beyond a consumer's credit, for brokers that exceed it.
     #[arg(long, value_name = "N", default_value_t = 0)]
     excess_credit: u32,
-    /// Messages per second of all producers together, each at its time; without it as many as the window allows.
+    /// Total messages per second; without it, as many as the window allows.
     #[arg(long, value_name = "N")]
     rate: Option<f64>,
     /// How long to measure.
@@ -95,14 +95,14 @@ pub(crate) struct BenchArgs {
     /// How long to run before measuring.
     #[arg(long, value_name = "TIME", default_value = "2s", value_parser = parse::duration)]
     warmup: Duration,
-    /// Send so many messages, all producers together, and measure until all are confirmed and received.
+    /// Send this many messages in total, and measure until all are confirmed and received.
     #[arg(long, value_name = "N", conflicts_with_all = ["duration", "warmup"],
           value_parser = clap::value_parser!(u64).range(1..))]
     messages: Option<u64>,
-    /// Connections beside all others that do nothing but stay open.
+    /// Number of additional idle connections.
     #[arg(long, value_name = "N", default_value_t = 0)]
     idle: u32,
-    /// Threads of the load program.
+    /// Threads of the load generator.
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=64))]
     threads: u32,
     /// The broker's process id, to measure its CPU time, memory, and bytes written to disk.

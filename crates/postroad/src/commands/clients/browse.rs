@@ -18,13 +18,13 @@ use super::show::Style;
 pub(crate) struct BrowseArgs {
     /// The queue or channel.
     address: String,
-    /// How many messages to print at the most.
+    /// Maximum number of messages to print.
     #[arg(long, short = 'n', default_value_t = 1000, value_name = "N", visible_alias = "max")]
     count: u32,
-    /// Only messages that this selector chooses.
+    /// Only messages that match this selector.
     #[arg(long, visible_alias = "filter")]
     selector: Option<String>,
-    /// Stop when the broker says nothing for this long.
+    /// Stop when nothing arrives for this long.
     #[arg(long, value_name = "TIME", default_value = "5s", value_parser = parse::duration)]
     timeout: Duration,
     /// Print header, properties and annotations too.

@@ -20,10 +20,10 @@ use postroad_tls::Trust;
 pub(super) struct ConnectArgs {
     #[command(flatten)]
     target: Resolved<AmqpTarget>,
-    /// The container id: who owns a durable subscription.
+    /// The client id (AMQP container id), which owns durable subscriptions.
     #[arg(long, value_name = "ID")]
     client_id: Option<String>,
-    /// How long connecting, and every other question, may take.
+    /// Timeout for connecting, and for each request to the broker.
     #[arg(long, value_name = "TIME", default_value = "10s", value_parser = parse::duration)]
     connect_timeout: Duration,
 }

@@ -21,22 +21,22 @@ use crate::commands::values::utc;
 pub(crate) struct ReceiveArgs {
     /// The queue, channel or topic.
     address: String,
-    /// Stop after this many messages; without it, go on until --timeout or Ctrl-C.
+    /// Stop after this many messages; without it, continue until --timeout or Ctrl-C.
     #[arg(long, short = 'n', value_name = "N")]
     count: Option<u64>,
-    /// Stop when nothing has come for this long; with --count it is then a failure.
+    /// Stop when nothing arrives for this long; with --count, that is a failure.
     #[arg(long, value_name = "TIME", value_parser = parse::duration)]
     timeout: Option<Duration>,
-    /// Answer to the broker for each message.
+    /// How to acknowledge each message.
     #[arg(long, value_enum, default_value_t = Ack::Accept)]
     ack: Ack,
-    /// Only messages that this selector chooses, such as "region = 'EU' AND price > 10".
+    /// Only messages that match this selector, such as "region = 'EU' AND price > 10".
     #[arg(long, visible_alias = "filter")]
     selector: Option<String>,
     /// The name of a durable subscription, which stays when the command ends. Needs --client-id.
     #[arg(long, value_name = "NAME", requires = "client_id")]
     durable: Option<String>,
-    /// Give a durable subscription that exists another topic or selector. Its backlog is deleted.
+    /// Change the topic or selector of an existing durable subscription. Its backlog is deleted.
     #[arg(long, requires = "durable")]
     redefine: bool,
     /// Delete the durable subscription instead of receiving from it.
@@ -48,7 +48,7 @@ pub(crate) struct ReceiveArgs {
     /// Start at the first event of a channel that arrived at this time or later: 2026-01-31T12:00:00Z.
     #[arg(long, value_name = "TIME", value_parser = utc, conflicts_with = "start_event_id")]
     start_time: Option<u64>,
-    /// How many messages the broker may send ahead.
+    /// Maximum number of messages that the broker sends ahead.
     #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..))]
     prefetch: u32,
     /// Print header, properties and annotations too.
@@ -64,11 +64,11 @@ pub(crate) struct ReceiveArgs {
 /// The answer for a message that was received.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Ack {
-    /// Done: the broker forgets the message.
+    /// The broker removes the message.
     Accept,
-    /// Back, as if it had not been sent.
+    /// The message is requeued, and the attempt does not count.
     Release,
-    /// Invalid: the message becomes a dead letter.
+    /// The message becomes a dead letter.
     Reject,
 }
 

@@ -33,7 +33,7 @@ pub(crate) struct RequestArgs {
     /// The MIME type of the body; the body is then sent as bytes.
     #[arg(long, value_name = "TYPE", value_parser = send::content_type)]
     content_type: Option<Symbol>,
-    /// How long the request lives if nobody takes it.
+    /// Time to live of the request.
     #[arg(long, value_name = "TIME", value_parser = send::ttl_ms)]
     ttl: Option<u32>,
     /// Fail if no reply has come after this time.

@@ -40,19 +40,19 @@ pub(crate) struct SendArgs {
     /// An application property; may be repeated. Numbers, true and false have that type, 'quoted' text is a string.
     #[arg(long, short = 'p', value_name = "KEY=VALUE", value_parser = parse::property)]
     property: Vec<(String, Value)>,
-    /// The message survives a restart of the broker; this is the default.
+    /// Send persistent messages; this is the default.
     #[arg(long, overrides_with = "non_durable")]
     durable: bool,
-    /// The message may be lost when the broker stops.
+    /// Send non-persistent messages.
     #[arg(long, overrides_with = "durable")]
     non_durable: bool,
-    /// How urgent the message is, 0 to 9.
+    /// Priority, 0 to 9.
     #[arg(long, value_parser = clap::value_parser!(u8).range(0..=9))]
     priority: Option<u8>,
-    /// How long the message lives.
+    /// Time to live.
     #[arg(long, value_name = "TIME", value_parser = ttl_ms)]
     ttl: Option<u32>,
-    /// How long the broker keeps the message from consumers.
+    /// Delivery delay.
     #[arg(long, value_name = "TIME", value_parser = parse::duration)]
     delay: Option<Duration>,
     /// The message id; with several messages, their number is appended.
@@ -61,10 +61,10 @@ pub(crate) struct SendArgs {
     /// Subject of the message.
     #[arg(long)]
     subject: Option<String>,
-    /// The address to answer to.
+    /// Reply-to address.
     #[arg(long, value_name = "ADDRESS")]
     reply_to: Option<String>,
-    /// The id of the message that this one answers.
+    /// Correlation id.
     #[arg(long, value_name = "ID")]
     correlation_id: Option<String>,
     /// The MIME type of the body; the body is then sent as bytes.
@@ -73,7 +73,7 @@ pub(crate) struct SendArgs {
     /// Messages per second; as fast as possible without it.
     #[arg(long, value_name = "N")]
     rate: Option<f64>,
-    /// How many messages may wait for the broker's answer.
+    /// Maximum number of unconfirmed messages.
     #[arg(long, default_value_t = 1000)]
     window: u32,
     /// Print the result as JSON.

@@ -28,7 +28,7 @@ pub(crate) struct ExportArgs {
     pub(crate) name: String,
     /// A new file; without it, or with -, standard output
     file: Option<PathBuf>,
-    /// Only what matches this selector
+    /// Only messages that match this selector
     #[arg(long, value_name = "SELECTOR", visible_alias = "selector")]
     filter: Option<String>,
 }

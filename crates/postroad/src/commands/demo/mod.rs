@@ -20,19 +20,19 @@ use std::io::Write;
 pub(crate) enum Demo {
     /// Ten channels joined in a row; the first join lets an event cross five more stores
     Joins,
-    /// Two brokers with a link that is cut while messages cross it: none is lost, none comes twice
+    /// Two brokers whose link is cut under load: no message is lost or duplicated
     Sites,
-    /// A program that only knows queues and one that knows topics exchange results over a stream, whatever its topic string
+    /// A queued publish/subscribe application and a topic subscriber exchange results over a stream
     Streams,
-    /// Six brokers: messages take the shortest way to the consumer, and other ways when that is full or cut
+    /// Six brokers: messages take the shortest route to the consumer, and other routes when it is full or down
     Mesh {
-        /// Keep six brokers at work, to look at their console and to cut a link by hand
+        /// Keep six brokers running, to explore their console and cut links by hand
         #[arg(long)]
         console: bool,
     },
-    /// A machine that speaks MQTT, an office at another site, and a broker and a line that fail between them
+    /// An MQTT device and an office at another site, with a broker and a connection that fail between them
     Factory,
-    /// One broker on three members, whose leader is killed again and again while clients send and receive
+    /// A cluster of three members whose leader is killed repeatedly while clients send and receive
     Cluster,
 }
 

@@ -40,8 +40,8 @@ pub(crate) struct DrainCommand {
 enum Make {
     /// Empty the queues, durable subscriptions and scheduler of ActiveMQ Classic
     ///
-    /// No program and no other broker may be connected to the old broker. Start the new one with 'serve --isolated'. The command
-    /// can be killed and run again: each message arrives once, in its order. Prepared transactions stay.
+    /// No client or broker may be connected to the old broker. Start the new one with 'serve --isolated'. The command can be
+    /// interrupted and repeated: each message arrives once and in order. Prepared transactions stay at the old broker.
     Activemq {
         /// The old broker: tcp://HOST:PORT
         #[arg(value_name = "URL")]
@@ -52,7 +52,7 @@ enum Make {
         /// A queue that the old broker does not list, because its advisories are off; repeatable
         #[arg(long, value_name = "NAME")]
         queue: Vec<String>,
-        /// The name of a neighbour, where that or the name of its network connector has an underscore; repeatable
+        /// The name of a peer broker, if it or its network connector has an underscore in its name; repeatable
         #[arg(long, value_name = "NAME")]
         neighbour: Vec<String>,
         #[command(flatten)]

@@ -15,10 +15,10 @@ const KNOWN_THERE: usize = 3;
 pub(super) struct Question {
     /// The channel
     channel: String,
-    /// The name of the broker that has the events; without it the first one that is asked
+    /// The broker that has the events; the default is the first one given
     #[arg(long, value_name = "BROKER")]
     from: Option<String>,
-    /// The name of the broker that is to get them
+    /// The broker that should receive them
     #[arg(long, value_name = "BROKER")]
     to: String,
 }

@@ -13,7 +13,7 @@ use postroad_model::name::topic_pattern_matches;
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
-/// Interest: channels go to neighbour brokers while those have subscribers
+/// Interest: forward channels to peer brokers while they have subscribers
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -41,33 +41,33 @@ struct Brokers {
 
 #[derive(Debug, Subcommand)]
 enum Verb {
-    /// Show the switches of channels, and which neighbours get their events
+    /// Show the interest settings of channels, and which peer brokers get their events
     Show {
         /// Only this channel
         channel: Option<String>,
     },
-    /// Set switches of a channel
+    /// Change the interest settings of a channel
     ///
-    /// Switches: send=on|off, receive=on|off, relay=on|off, relay-max-hops=N, filter=off|union
+    /// Settings: send=on|off, receive=on|off, relay=on|off, relay-max-hops=N, filter=off|union
     Set {
         /// The channel, or a pattern such as 'news/#' for all that match
         channel: String,
-        /// Switches to set
+        /// Settings to change
         #[arg(required = true, value_name = "SWITCH=VALUE", value_parser = switch)]
         switches: Vec<(String, Value)>,
     },
-    /// Switch everything off for a channel
+    /// Disable interest propagation for a channel
     Clear {
         /// The channel, or a pattern
         channel: String,
     },
     /// Print each change as it happens, until it is interrupted
     Watch,
-    /// Say why a channel's events go from one broker to another, or do not
+    /// Explain why a channel's events are or are not forwarded between two brokers
     Explain(explain::Question),
-    /// Carry out a series of these commands, one a line, at all given brokers
+    /// Run these commands from a file, one per line, at all given brokers
     ///
-    /// A line may name its own brokers with --broker. Empty lines and those that begin with '#' are passed over.
+    /// A line may name its own brokers with --broker. Empty lines and lines that start with '#' are ignored.
     Run(run::Series),
 }
 

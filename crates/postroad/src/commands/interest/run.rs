@@ -9,7 +9,7 @@ use clap::{Args, Parser};
 pub(super) struct Series {
     /// The file with the commands, '-' for standard input
     file: String,
-    /// Go on with the next command after one that failed
+    /// Continue after a command fails
     #[arg(long)]
     keep_going: bool,
 }
