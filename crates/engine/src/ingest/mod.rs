@@ -11,7 +11,7 @@
 //! and the broker's own copies for filters, retention, reports and neighbours that are away.
 
 pub(crate) mod arrive;
-mod checks;
+pub(crate) mod checks;
 pub(crate) mod client;
 pub(crate) mod event;
 mod import;

@@ -175,7 +175,7 @@ pub(super) fn reconsider(broker: &mut Broker, key: StoreKey) {
     let is_queue = broker.storage.state.store(key).is_some_and(Store::is_queue);
     if is_queue {
         demand::note_demand(&mut broker.storage, key);
-        broker.look_again_everywhere(key);
+        broker.storage.state.stores[key].expect_queue_mut().offer_all_again();
         crate::trigger::settings_changed(&mut broker.storage, key);
     }
     broker.storage.work.schedule(if is_queue { Task::Dispatch(key) } else { Task::Trim(key) });

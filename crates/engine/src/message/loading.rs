@@ -27,6 +27,8 @@ const PAGE_WAITS: (usize, u64) = (64, 256 * 1024);
 pub(crate) struct Loading {
     /// Asked for, and not sent out yet.
     pub(crate) asked: VecDeque<BodyId>,
+    /// How many have left that queue.
+    pub(super) dequeued: u64,
     /// Messages that are being read.
     reading: BTreeMap<BodyId, Wanted>,
     /// Bytes of it.
@@ -100,6 +102,7 @@ impl Broker {
         let mut wanted = Vec::new();
         while self.reads.loading.under_way < UNDER_WAY_BYTES {
             let Some(body) = self.reads.loading.asked.pop_front() else { break };
+            self.reads.loading.dequeued += 1;
             if let Some((place, length)) = self.storage.state.bodies.begin_load(body) {
                 self.reads.loading.under_way += u64::from(length);
                 self.reads.loading.reading.insert(body, Wanted { body, place, length });

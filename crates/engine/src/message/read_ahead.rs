@@ -49,6 +49,8 @@ struct Request {
     to: EventId,
     /// The bytes that it asked for.
     bytes: u64,
+    /// Its messages wait in the queue of loads until so many have left that.
+    queued_until: u64,
     window: Window,
 }
 
@@ -70,7 +72,13 @@ impl Window {
 impl Broker {
     /// Loads an event that a task needs now, and those that follow on its course.
     pub(super) fn read_from(&mut self, key: StoreKey, id: EventId, course: Course, task: Task) {
-        let level = level_of(&self.storage.state.stores[key], id, task);
+        let (store, loading) = (&self.storage.state.stores[key], &mut self.reads.loading);
+        let is_queued = |it: &Request| it.queued_until > loading.dequeued && (it.from..it.to).contains(&id);
+        if loading.ahead.0.get(&task).is_some_and(is_queued) {
+            // The task is faster than the disk. The request may have skipped this message, which a second entry covers.
+            return loading.asked.push_back(store.log[id].event().body);
+        }
+        let level = level_of(store, id, task);
         let window = match self.reads.loading.ahead.0.remove(&task) {
             Some(request) if request.level == level && (request.previous..request.to).contains(&id) => {
                 Window { bytes: request.bytes.min(request.window.bytes) / 2, has_shrunk: true }
@@ -80,7 +88,7 @@ impl Broker {
             }
             _ => Window::FIRST,
         };
-        let request = Request { course, level, previous: id, from: id, to: id, bytes: 0, window };
+        let request = Request { course, level, previous: id, from: id, to: id, bytes: 0, queued_until: 0, window };
         self.request(key, task, request, Some(id));
     }
 
@@ -133,6 +141,7 @@ impl Broker {
             }
             request.to = candidate.max(id + 1);
         }
+        request.queued_until = loading.dequeued + loading.asked.len() as u64;
         if loading.ahead.0.len() == MAX_TASKS {
             loading.ahead.0.pop_first();
         }

@@ -190,7 +190,12 @@ impl Broker {
         if is_revisit {
             return self.load_body_or_wait(body, task);
         }
-        let equality = consumer.and_then(|consumer| consumer.equality().cloned());
+        let equality = match (consumer, &*store.expect_queue().routes.demand) {
+            (Some(route), [demand]) if route.flow.is_some() && demand.selectors.len() == 1 => {
+                demand.selectors[0].equality().cloned()
+            }
+            (consumer, _) => consumer.and_then(|consumer| consumer.equality().cloned()),
+        };
         self.load_along(key, event, task, |_| Course { last: EventId::MAX, equality })
     }
 

@@ -207,11 +207,6 @@ impl Queue {
 }
 
 impl Broker {
-    /// Priorities were told apart anew, or groups have other owners: consumers look at everything again.
-    pub(crate) fn look_again_everywhere(&mut self, key: StoreKey) {
-        self.storage.state.stores[key].expect_queue_mut().offer_all_again();
-    }
-
     /// The routes of a queue look at everything again.
     pub(crate) fn restart_routes(&mut self, key: StoreKey) {
         let queue = self.storage.state.store(key).and_then(Store::queue);

@@ -7,6 +7,7 @@ use crate::access::Subject;
 use crate::broker::Broker;
 use crate::collections::ranges::push_id;
 use crate::hooks;
+use crate::ingest::checks::check_put;
 use crate::ingest::client::Sent;
 use crate::ingest::event::Facts;
 use crate::ingest::{Body, Candidate, Source};
@@ -266,6 +267,7 @@ impl Broker {
     /// A message that stays in the schedule keeps its room, so its event needs its own, and counts as a send of its user. A store
     /// without events takes one beyond its capacity: no consumer could make room there.
     fn admit_repeat(&mut self, key: StoreKey, event: &StoredEvent, facts: &Facts) -> Result<(), Refusal> {
+        check_put(&self.storage.state.stores[key])?;
         if let Some(user) = event.principal() {
             let size = self.storage.state.bodies.size(event.body);
             self.storage.state.charge_repeat(user, size, facts.stays_on_disk)?;

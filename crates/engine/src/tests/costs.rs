@@ -247,6 +247,24 @@ fn a_backlog_with_priorities_is_read_about_once() {
 }
 
 #[test]
+fn a_fast_consumer_needs_few_round_trips_to_the_disk() {
+    for (define, source) in [("queue s", "s"), ("channel s\n object s::o", "s::o")] {
+        let mut workload = Workload::new(&format!("{define}\n publish s 1..900{{}}"));
+        workload.broker.settings.cache = Broker::settings().cache;
+        workload.play("restart checkpoint");
+        workload.broker.slow = true;
+        workload.play(&format!("consume C {source} credit=1000 presettled"));
+        let mut round_trips = 0;
+        while !workload.broker.loads.is_empty() {
+            workload.broker.read_asked();
+            round_trips += 1;
+        }
+        assert_eq!(workload.broker.consumers["C"].got.len(), 900);
+        assert!((1..=5).contains(&round_trips), "{round_trips} round trips for {source}");
+    }
+}
+
+#[test]
 fn backlogs_that_drain_together_are_read_about_once() {
     for queues in [2, 20] {
         let mut workload = Workload::new("queue q0");

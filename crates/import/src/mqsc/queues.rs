@@ -55,10 +55,14 @@ impl Importer {
         if !queue.transmission {
             queue.trigger = self.trigger(&mut object);
         }
-        let note = "advertise: all linked brokers with use_advertised reach it by its name, whatever their cluster was. \
-                    Of several instances, each broker sends to one. Its persistence and priority hold once a message has arrived";
+        let note = if queue.put {
+            "advertise: all linked brokers with use_advertised reach it by its name, whatever their cluster was. \
+             Of several instances, each broker sends to one. Its persistence and priority hold once a message has arrived"
+        } else {
+            "not advertised, because PUT is disabled: set advertise = true when you open the queue"
+        };
         for keyword in if queue.transmission { &[][..] } else { &["CLUSTER", "CLUSNL"] } {
-            queue.advertise |= self.value(&mut object, keyword, Fate::Changed, note).is_some();
+            queue.advertise |= self.value(&mut object, keyword, Fate::Changed, note).is_some() && queue.put;
         }
         queue.paused = !queue.transmission && object.text("GET") == "DISABLED";
         if self.define(Head::Queue, &object, &queue, &description) {
@@ -178,7 +182,7 @@ impl Importer {
         let xmitq = self.value(&mut object, "XMITQ", Fate::Taken, "xmitq").unwrap_or_default();
         let is_closed = object.text("PUT") == "DISABLED";
         let (is_defined, note) = if queue.is_empty() && is_closed {
-            let why = "a [[broker_alias]] can't be disabled: define it when you enable it";
+            let why = "a [[broker_alias]] can't be disabled, so it is left out: a link or a default route to that name would carry its messages";
             return self.whole(object, Fate::Missing, why);
         } else if queue.is_empty() {
             let alias = BrokerAliasSettings { broker, xmitq };

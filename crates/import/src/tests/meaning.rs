@@ -510,9 +510,9 @@ fn a_composite_queue_without_a_forward_refuses_senders() {
 }
 
 #[test]
-fn a_disabled_cluster_queue_needs_only_put_to_be_enabled() {
+fn a_cluster_queue_that_takes_no_messages_is_not_advertised() {
     let imported = script("DEF QL(ORDERS) CLUSTER(SHOP) PUT(DISABLED)");
-    expect(&imported, &["+\nadvertise = true", "+put = false"]);
+    expect(&imported, &["-\nadvertise = true", "!ORDERS|not advertised"]);
 }
 
 #[test]

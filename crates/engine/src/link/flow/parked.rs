@@ -67,7 +67,7 @@ pub(crate) fn find_parked(storage: &mut Storage) {
 /// Whether a message that its store has refused waits aside. It does not if it could not become a dead letter afterwards (ARR-10).
 pub(super) fn may_park(state: &State, conn: ConnId, key: StoreKey, refusal: &Refusal) -> bool {
     let (store, letters) = (&state.stores[key], state.queues.get(state.settings.dead_letter_queue.as_str()));
-    matches!(refusal.code, Code::QueueFull | Code::ChannelFull)
+    matches!(refusal.code, Code::QueueFull | Code::ChannelFull | Code::PutInhibited)
         && !store.is_transmission()
         && !state.links.parked.is_in_vain(key, store.next_id)
         && state.links.of_conn(conn).is_some_and(|link| link.settings.message_retry_count > 0)

@@ -332,7 +332,7 @@ impl Intake<'_> {
         }
         if is_returning && demand::is_public_queue(&self.state().stores[store]) {
             let taken = home::take_back(self.broker, store, &event, tries).or_else(|refusal| {
-                if refusal.code == Code::MsgTooBig {
+                if matches!(refusal.code, Code::MsgTooBig | Code::PutInhibited) {
                     self.dead_letter(&event, store, &refusal)
                 } else {
                     Err(refusal)

@@ -182,6 +182,6 @@ fn assign(broker: &mut Broker, key: StoreKey, assignment: Assignment) {
 }
 
 fn dispatch_again(broker: &mut Broker, key: StoreKey) {
-    broker.look_again_everywhere(key);
+    broker.storage.state.stores[key].expect_queue_mut().offer_all_again();
     broker.storage.work.schedule(Task::Dispatch(key));
 }

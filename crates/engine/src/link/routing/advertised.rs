@@ -21,7 +21,7 @@ pub(super) struct Host {
 
 /// Whether a store is a queue with the setting `advertise`.
 pub(crate) fn is_advertised(store: &Store) -> bool {
-    store.queue().is_some_and(|queue| queue.settings.advertise && queue.settings.put)
+    store.queue().is_some_and(|queue| queue.settings.advertise)
 }
 
 /// Tells other brokers whether this one advertises a queue.

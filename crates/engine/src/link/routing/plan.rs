@@ -78,7 +78,7 @@ pub(crate) fn plan_routes(broker: &mut Broker, key: StoreKey) {
     let routes = &broker.storage.state.stores[key].expect_queue().routes;
     if is_picky && routes.assignment().is_some_and(|it| it.has_remote_owners()) {
         // A message that the owner of its group does not select is for the consumers here.
-        broker.look_again_everywhere(key);
+        broker.storage.state.stores[key].expect_queue_mut().offer_all_again();
     }
     broker.restart_routes(key);
     let flows = broker.storage.state.links.outflows.of_queue(key).map(|flow| flow.key);
