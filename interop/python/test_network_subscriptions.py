@@ -227,3 +227,47 @@ def test_a_broker_without_logins_ends_no_local_filter_at_one_with_logins(make_br
     back = Device(strict.mqtt_port, "van", clean=False, expiry=600, user="root", password="r")
     back.connect()
     assert back.take(1) == ["kept"]
+
+
+def test_a_session_is_not_present_at_a_broker_that_lacks_one_of_its_filters(line):
+    at_a = device(line["A"], "crane", False)
+    at_a.subscribe("net/crane/commands", qos=0)
+    at_a.subscribe("net/crane/config", qos=1)
+    at_a.leave()
+    await_subscriptions(line, "net/crane/config")
+    publish(line["A"], "net/crane/config", "kept")
+    at_c = device(line["C"], "crane", False)
+    assert at_c.take(1) == ["kept"]
+    at_c.subscribe("net/crane/commands", qos=0)
+    at_c.leave()
+    device(line["C"], "crane", True).leave()
+
+
+@pytest.mark.parametrize("payload", ["offline", ""])
+def test_a_will_behind_a_broken_link_does_not_replace_the_state_of_a_later_connection(make_broker, payload):
+    def retained(broker, topic):
+        reader = Device(broker.mqtt_port)
+        reader.connect()
+        reader.subscribe(topic, "marker", qos=1)
+        reader.publish("marker", "end", qos=1)
+        got = reader.receive()
+        reader.leave()
+        return got.payload.decode() if got.topic == topic else ""
+
+    def online(broker):
+        made = Device(broker.mqtt_port, "pump", will={"topic": "net/pump", "payload": payload, "qos": 1, "retain": True})
+        made.connect()
+        made.publish("net/pump", f"online at {broker.name}", qos=1, retain=True)
+        return made
+
+    a, b = (make_broker('[[topic]]\nname = "net"\nsubscriptions = "network"\n', name=name) for name in "AB")
+    old = online(b)
+    new = online(a)
+    old.drop()
+    eventually(lambda: retained(b, "net/pump"), payload)
+    a.link(b)
+    eventually(lambda: retained(b, "net/pump"), "online at A")
+    assert retained(a, "net/pump") == "online at A"
+    new.drop()
+    for broker in (a, b):
+        eventually(lambda broker=broker: retained(broker, "net/pump"), payload)

@@ -88,7 +88,8 @@ impl Broker {
             }
             _ => Window::FIRST,
         };
-        let request = Request { course, level, previous: id, from: id, to: id, bytes: 0, queued_until: 0, window };
+        let request =
+            Request { course, level, previous: id, from: id, to: id, bytes: 0, queued_until: 0, window };
         self.request(key, task, request, Some(id));
     }
 

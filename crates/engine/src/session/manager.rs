@@ -113,8 +113,9 @@ impl<'a> SessionManager<'a> {
             conn.session = Some(session);
             conn.stops_when_full = open.stops_when_full;
         }
+        let is_incomplete = self.lacks_filters(session);
         self.stamp(session, open.clean);
-        let present = self.follow_network(session, open.clean).unwrap_or(present);
+        let present = self.follow_network(session, open.clean).unwrap_or(present) && !is_incomplete;
         let Some(state) = self.session(session) else { return };
         let filters = state.filters.iter().map(|(filter, held)| (filter.clone(), held.options)).collect();
         let owed = state.owed.iter().copied().collect();
@@ -267,7 +268,10 @@ impl<'a> SessionManager<'a> {
         };
         let user = self.session(key).map(|session| session.user.clone()).unwrap_or_default();
         let retain = retain && !self.is_outdated(key, &topic);
+        let opened = self.session(key).map(|session| session.opened).filter(|opened| *opened != 0);
         let state = self.state();
+        // It dates from its connection, so that it can't replace the state of a later one behind a broken link (NS-11).
+        let as_of = opened.unwrap_or(state.now.wall);
         if state.was_deleted(&user) {
             return tracing::warn!(%client, %topic, user = user_name(&user), "a will was not published: its user was deleted");
         }
@@ -283,11 +287,12 @@ impl<'a> SessionManager<'a> {
         let body = state.bodies.add(message);
         state.bodies.hold(body, false);
         if retain && is_empty && allowed.is_ok() {
-            retained::forget_retained(self.broker, &topic);
+            retained::forget_as_of(self.broker, &topic, as_of);
         }
         let extra = Extra { report, publisher, ..Extra::default() };
         let published = allowed.and_then(|()| {
-            publish::publish_to_topic(self.broker, &topic, body, &facts, extra.clone(), retain && !is_empty)
+            let retain_as_of = (retain && !is_empty).then_some(as_of);
+            publish::publish_to_topic(self.broker, &topic, body, &facts, extra.clone(), retain_as_of)
         });
         if let Err(refusal) = published {
             let event = self.state().event(0, body, &facts, Some(Arc::new(extra)));

@@ -11,7 +11,7 @@ use crate::topic::network;
 use crate::topic::settings::before_wildcards;
 use postroad_engine_api::NETWORK;
 use postroad_model::definition::SUBSCRIPTION_QUEUE;
-use postroad_model::id::{BrokerId, WallMs};
+use postroad_model::id::{BrokerId, WallMs, digest};
 use postroad_model::login::user_name;
 use postroad_model::name::MAX_NAME_BYTES;
 use postroad_network::{Key, Value, Wanted};
@@ -36,6 +36,9 @@ struct Claim {
     /// The topics for which other brokers need the claim. Empty if they are unknown.
     #[serde(default)]
     topics: BTreeSet<String>,
+    /// A digest of the filters that stay at its broker, if the session has any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    local_filters: Option<u64>,
 }
 
 /// The topics in the text of a claim.
@@ -115,6 +118,12 @@ fn network_topics<'a>(state: &'a State, session: &'a Session) -> impl Iterator<I
     filters.chain(will).filter(|topic| network::is_of_network(state, before_wildcards(topic)))
 }
 
+/// A digest of the filters of a session that do not follow its client to another broker.
+fn local_filters(session: &Session) -> Option<u64> {
+    let local = session.filters.keys().filter(|filter| !filter.starts_with(NETWORK));
+    local.map(|filter| digest(&[filter.as_bytes()])).reduce(u64::wrapping_add)
+}
+
 /// Whether a session uses topics of the network, and links let all of them cross to a broker and back.
 fn is_shared_with(state: &mut State, key: SessionKey, broker: BrokerId) -> bool {
     let topics =
@@ -124,6 +133,18 @@ fn is_shared_with(state: &mut State, key: SessionKey, broker: BrokerId) -> bool 
 }
 
 impl SessionManager<'_> {
+    /// Whether the latest connection of a session's client was to another broker, and had filters there that it lacks here.
+    pub(super) fn lacks_filters(&self, key: SessionKey) -> bool {
+        let state = &self.broker.storage.state;
+        let session = &state.sessions.all[&key];
+        let claims = hear(state, &session.client).into_iter().map(|(_, claim)| claim);
+        let own = claims.filter(|claim| !state.knows_users() || claim.user == user_name(&session.user));
+        let latest = own.max_by_key(|claim| claim.opened).filter(|claim| claim.opened > session.opened);
+        latest
+            .and_then(|claim| claim.local_filters)
+            .is_some_and(|there| Some(there) != local_filters(session))
+    }
+
     /// Notes the time of a connection, at a broker that has topics of the network.
     pub(super) fn stamp(&mut self, key: SessionKey, clean: bool) {
         let state = &mut self.broker.storage.state;
@@ -141,7 +162,11 @@ impl SessionManager<'_> {
         if heard.iter().any(|(_, claim)| claim.opened < cleaned) {
             let has_login = state.knows_users();
             let topics = claim_topics(state, session, opened, &heard);
-            state.sessions.claims.cleaning.insert(client, Claim { opened, cleaned, user, has_login, topics });
+            state
+                .sessions
+                .claims
+                .cleaning
+                .insert(client, Claim { opened, cleaned, user, has_login, topics, local_filters: None });
         }
         self.change(key, SessionChange::Stamped { opened, cleaned });
         note_change(&mut self.broker.storage, key);
@@ -198,6 +223,7 @@ impl SessionManager<'_> {
                 user: user_name(&it.user).to_owned(),
                 has_login,
                 topics: claim_topics(state, it, it.opened, heard),
+                local_filters: local_filters(it),
             })
             .or_else(|| state.sessions.claims.cleaning.get(client).cloned());
         let (key, Some(network)) = (key_for(client), state.links.network.as_mut()) else { return };

@@ -8,9 +8,9 @@ use crate::ingest::event::Facts;
 use crate::ingest::{Body, Candidate, Fate, Source};
 use crate::state::State;
 use crate::store::origins::Verdict;
-use crate::topic::{copy, retained, settings};
+use crate::topic::{copy, network, retained, settings};
 use postroad_model::definition::Noun;
-use postroad_model::id::{BodyId, EventId, StoreKey};
+use postroad_model::id::{BodyId, EventId, StoreKey, WallMs};
 use postroad_model::refusal::{Code, Refusal};
 use postroad_record::{Extra, MadeBy, Record, StoredEvent};
 use std::sync::Arc;
@@ -29,20 +29,21 @@ pub(crate) fn publish_to_topic(
     body: BodyId,
     facts: &Facts,
     extra: Extra,
-    retain: bool,
+    retain_as_of: Option<WallMs>,
 ) -> Result<(), Refusal> {
     let TopicPlace { name, max_expiry, .. } = settings::topic_to_publish(&broker.storage.state, topic)?;
     let facts = Facts { expires: broker.storage.state.capped(facts.expires, max_expiry), ..facts.clone() };
     if broker.storage.state.index_memory.is_full() && broker.storage.state.fanout.filters.any(topic) {
         return Err(broker.storage.state.index_memory.refusal(topic));
     }
-    if retain {
+    if retain_as_of.is_some() {
         retained::check_retained(&broker.storage.state, &name)?;
     }
     let channel = broker.storage.state.channels.get(topic).copied();
     let is_needed = channel.map(|key| admit_to_channel(broker, key, body, &facts)).transpose()?;
-    if retain {
-        retained::retain(broker, &name, body, &facts, Some(&extra));
+    if let Some(time) = retain_as_of {
+        let stamp = network::retained::next_stamp(&broker.storage.state, &name, time);
+        retained::keep(broker, &name, (body, &facts), Some(&extra), stamp);
     }
     match channel {
         Some(key) if is_needed == Some(true) => {

@@ -11,7 +11,7 @@ use crate::topic::{RETAINED_COST, Topics, network, settings};
 use postroad_amqp_codec::Value;
 use postroad_amqp_codec::message::{ValueRef, find_in_map, write_message_annotations};
 use postroad_model::definition::Right;
-use postroad_model::id::{BodyId, EventId, StoreKey, StoreUid};
+use postroad_model::id::{BodyId, EventId, StoreKey, StoreUid, WallMs};
 use postroad_model::message::Message;
 use postroad_model::name::shorten;
 use postroad_model::refusal::{Code, Refusal};
@@ -56,7 +56,7 @@ pub(super) fn charge_command(state: &State, spent: &mut usize, filter: &str) -> 
 
 /// Keeps a publication in place of the one that its topic has now. It keeps the sender of `of`, and the marks that say who may answer it.
 pub(crate) fn retain(broker: &mut Broker, topic: &Arc<str>, body: BodyId, facts: &Facts, of: Option<&Extra>) {
-    let stamp = network::retained::next_stamp(&broker.storage.state, topic);
+    let stamp = network::retained::next_stamp(&broker.storage.state, topic, broker.storage.state.now.wall);
     keep(broker, topic, (body, facts), of, stamp);
 }
 
@@ -141,6 +141,14 @@ pub(crate) fn forget_retained(broker: &mut Broker, filter: &str) -> usize {
     ids.len()
 }
 
+/// Forgets the retained publication of one topic. In the network, a change after `time` that is not known here yet prevails.
+pub(crate) fn forget_as_of(broker: &mut Broker, topic: &str, time: WallMs) {
+    match network::retained::next_stamp(&broker.storage.state, topic, time) {
+        Some(stamp) => network::retained::remove(broker, topic, stamp),
+        None => drop(forget_retained(broker, topic)),
+    }
+}
+
 fn purge(broker: &mut Broker, ids: &[EventId]) {
     let Some(log) = broker.storage.state.fanout.retained else { return };
     for id in ids {
@@ -158,7 +166,7 @@ fn purge(broker: &mut Broker, ids: &[EventId]) {
 
 /// Notes a removal for other brokers; false unless the topic belongs to the network.
 fn note_removal(storage: &mut Storage, topic: &str) -> bool {
-    let stamp = network::retained::next_stamp(&storage.state, topic);
+    let stamp = network::retained::next_stamp(&storage.state, topic, storage.state.now.wall);
     stamp.inspect(|_| network::retained::note_change(storage, topic, stamp)).is_some()
 }
 

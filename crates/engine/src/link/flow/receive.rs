@@ -535,7 +535,7 @@ impl Intake<'_> {
         let Extra { path, report, publisher, .. } = event.extra.as_deref().cloned().unwrap_or_default();
         let extra = Extra { path, report, publisher, ..Extra::default() };
         let published =
-            publish::publish_to_topic(self.broker, &topic, event.body, &Facts::of(&event), extra, false);
+            publish::publish_to_topic(self.broker, &topic, event.body, &Facts::of(&event), extra, None);
         let taken = published.or_else(|refusal| self.dead_letter(&event, log, &refusal));
         self.broker.storage.state.bodies.release(event.body, false);
         if let Some(digest) = digest.filter(|_| taken.is_ok()) {

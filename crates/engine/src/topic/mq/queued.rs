@@ -116,7 +116,8 @@ fn publish_queued(broker: &mut Broker, asked: &Asked<'_>, stream: &str, options:
         broker.storage.state.check_right(user, Right::Send, &Subject::Topic(topic.clone()))?;
         let publisher = Extra::publisher_of(asked.event.sender(), None);
         let extra = Extra { is_local: options.local, report, publisher, ..Extra::default() };
-        publish::publish_to_topic(broker, &topic, body, &facts, extra, options.retain)
+        let retain_as_of = options.retain.then_some(broker.storage.state.now.wall);
+        publish::publish_to_topic(broker, &topic, body, &facts, extra, retain_as_of)
     });
     broker.storage.state.bodies.release(body, false);
     outcome

@@ -92,7 +92,7 @@ pub(super) fn publish_due(broker: &mut Broker) -> bool {
         let (body, facts) = (kept.event().body, Facts::of(kept.event()));
         let publisher = Extra::publisher_of(kept.event().sender(), None);
         let extra = Extra { publisher, transit, is_local: true, ..Extra::default() };
-        if let Err(refusal) = publish::publish_to_topic(broker, &topic, body, &facts, extra, false) {
+        if let Err(refusal) = publish::publish_to_topic(broker, &topic, body, &facts, extra, None) {
             tracing::warn!(%topic, %refusal, "subscribers are not sent a retained publication that they missed during a cut");
         }
         broker.storage.work.end_long_step();

@@ -152,10 +152,9 @@ pub(crate) fn time_of(state: &State, topic: &str) -> Option<WallMs> {
     is_of_network(state, topic).then(time)
 }
 
-/// The stamp for a change at this broker; `None` unless the topic belongs to the network.
-pub(crate) fn next_stamp(state: &State, topic: &str) -> Option<Stamp> {
-    time_of(state, topic)
-        .map(|before| stamp_at(state.now.wall.max(before.saturating_add(1)), state.broker_id))
+/// The stamp for a change at this broker that dates from `time`, and follows all changes known here; `None` unless the topic belongs to the network.
+pub(crate) fn next_stamp(state: &State, topic: &str, time: WallMs) -> Option<Stamp> {
+    time_of(state, topic).map(|before| stamp_at(time.max(before.saturating_add(1)), state.broker_id))
 }
 
 /// A topic of the network has got a retained publication (`None`), or has lost it.
@@ -174,7 +173,7 @@ pub(crate) fn remove_before(broker: &mut Broker, topic: &str, time: WallMs) {
     }
 }
 
-fn remove(broker: &mut Broker, topic: &str, stamp: Stamp) {
+pub(crate) fn remove(broker: &mut Broker, topic: &str, stamp: Stamp) {
     let state = &broker.storage.state;
     if let Some((log, id)) = state.fanout.retained.zip(state.topics.kept.get(topic).copied()) {
         broker.take_out(log, &[id], Removal::Replaced);
