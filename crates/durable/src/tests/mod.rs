@@ -5,6 +5,8 @@ mod cluster;
 mod effects;
 mod logs;
 mod salvage;
+mod slow_disks;
+mod syncs;
 
 use crate::{ConnIds, DurableEngine, OpenError, Opened, Setup, Use, open, read_messages};
 use postroad_engine::admin::{Page, Request, Response, Selection, StoreKind};
@@ -62,7 +64,10 @@ impl Broker {
     }
 
     fn open(disk: &MemDisk, checkpoint_every: u64, segment_size: u64) -> Result<Self, OpenError> {
-        let setup = setup(checkpoint_every, segment_size);
+        Self::open_with(disk, setup(checkpoint_every, segment_size))
+    }
+
+    fn open_with(disk: &MemDisk, setup: Setup) -> Result<Self, OpenError> {
         let mut frames = Vec::new();
         let opened = open(Arc::new(disk.clone()), setup, |frame| frames.push(frame.used))?;
         let Opened { engine, writer, keeper, reader, recovered } = opened;

@@ -54,8 +54,7 @@ impl Broker {
         }
         match self.attach_consumer(conn, link, spec) {
             Ok((consumer, resolved)) => {
-                // Things that were created for the consumer must be on disk before its client builds on them.
-                let after = self.storage.work.latest_step();
+                let after = self.storage.work.step_for_attach();
                 self.storage.work.emit(after, Effect::ConsumerOpened { conn, link, consumer, resolved });
                 super::watch::note_attached(self, consumer, spec.label.clone());
             }

@@ -82,7 +82,7 @@ impl<'a> Run<'a> {
 /// Delivers up to `most` messages of a queue to its consumers, each in its turn (SH-3); how many.
 pub(crate) fn from_queue(broker: &mut Broker, key: StoreKey, most: usize) -> usize {
     let store = &broker.storage.state.stores[key];
-    let (queue, marked_up_to) = (store.expect_queue(), store.sent_up_to);
+    let (queue, marked_up_to) = (store.expect_queue(), store.marked.renewed_up_to());
     let counts_ahead = queue.settings.redelivery.persist_count_before_delivery;
     let is_exclusive = queue.is_exclusive() || queue.routes.assignment().is_some_and(|it| it.is_exclusive());
     if queue.routes.compete || is_exclusive || counts_ahead {
@@ -139,7 +139,7 @@ pub(crate) fn to_reader(broker: &mut Broker, key: ReaderKey, most: usize) -> usi
         Some(object) if object.counts_ahead() || object.skipped_untold > 0 => return 0,
         Some(object) => (
             DeliveredFrom::Object { object: object.key, failed: 0, after: Step(0), first: true },
-            if object.settings.persistent { object.sent_up_to } else { EventId::MAX },
+            if object.settings.persistent { object.marked.renewed_up_to() } else { EventId::MAX },
         ),
         None => (DeliveredFrom::Volatile { failed: 0, first: true }, EventId::MAX),
     };

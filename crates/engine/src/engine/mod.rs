@@ -507,8 +507,21 @@ impl Storage {
                 "a member may not be able to read {record:?}"
             );
             self.work.encoder.append(&record, &mut self.work.pending);
+            if !is_about_messages(&record) {
+                self.work.last_definition = self.work.step_under_way();
+            }
         }
         self.apply(record, durable);
+    }
+
+    /// Writes a record for which the effects that follow need not wait. It gets a step of its own, unless the step under way has
+    /// records already: then they wait for a sync anyway.
+    pub(crate) fn record_unawaited(&mut self, record: Record) {
+        let is_alone = self.work.pending.is_empty();
+        self.record(record, true);
+        if is_alone {
+            self.work.commit();
+        }
     }
 
     /// Adds the bytes of a message to the step under way: the step, and the byte of its payload where they begin.
@@ -518,4 +531,21 @@ impl Storage {
         let at = postroad_record::append_body(&body, &mut self.work.pending);
         Some((Step(self.work.last_step.0 + 1), at))
     }
+}
+
+/// Whether a record only follows messages on their way, and creates or changes nothing that a client attaches to.
+const fn is_about_messages(record: &Record) -> bool {
+    matches!(
+        record,
+        Record::Stored { .. }
+            | Record::Removed { .. }
+            | Record::Sent { .. }
+            | Record::Attempted { .. }
+            | Record::ObjectMoved { .. }
+            | Record::JoinMoved { .. }
+            | Record::Given { .. }
+            | Record::Taken { .. }
+            | Record::OriginTaken { .. }
+            | Record::SendsTaken { .. }
+    )
 }

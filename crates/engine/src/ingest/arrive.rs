@@ -33,6 +33,15 @@ pub(crate) enum Arrival {
     NoRoom(Refusal),
 }
 
+/// The fate of a parcel that is not written, if this broker crashes before its origin is on disk.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum AfterCrash {
+    /// Its sender repeats it, or a copy takes another route. So no consumer may have it before the origin is on disk.
+    MayComeAgain,
+    /// Nobody sends it again, so it need not wait for the disk.
+    IsGone,
+}
+
 impl From<Refusal> for Arrival {
     fn from(refusal: Refusal) -> Self {
         if refusal.code == Code::MsgTooBig { Self::Refused(refusal) } else { Self::NoRoom(refusal) }
@@ -47,8 +56,18 @@ pub(crate) fn has_travelled(event: &StoredEvent) -> bool {
 impl Broker {
     /// Stores a parcel, unless the store has taken its origin before. Its message must be among the bodies.
     pub(crate) fn arrive(&mut self, target: StoreKey, parcel: &mut StoredEvent) -> Arrival {
+        self.arrive_as(target, parcel, AfterCrash::MayComeAgain)
+    }
+
+    /// As [`Self::arrive`], for a caller that knows whether the parcel can come again.
+    pub(crate) fn arrive_as(
+        &mut self,
+        target: StoreKey,
+        parcel: &mut StoredEvent,
+        again: AfterCrash,
+    ) -> Arrival {
         let Some(origin) = parcel.extra.as_ref().and_then(|extra| extra.origin) else {
-            return self.store_parcel(target, parcel, None);
+            return self.store_parcel(target, parcel, None, again);
         };
         if hooks::has_come_home(&self.storage.state, target, parcel) {
             return Arrival::Known { hops_missed: false };
@@ -59,7 +78,7 @@ impl Broker {
             Verdict::New | Verdict::Undecidable => {
                 match hooks::published_as(&self.storage.state, target, parcel) {
                     Some(published) => self.arrive_renamed(target, parcel, origin, published),
-                    None => self.store_parcel(target, parcel, Some(origin)),
+                    None => self.store_parcel(target, parcel, Some(origin), again),
                 }
             }
         }
@@ -77,7 +96,7 @@ impl Broker {
             return self.storage.arrive_again(target, parcel, published);
         }
         let on_disk = self.storage.state.stores[target].remembers_on_disk();
-        let arrival = self.store_parcel(target, parcel, Some(origin));
+        let arrival = self.store_parcel(target, parcel, Some(origin), AfterCrash::MayComeAgain);
         if matches!(arrival, Arrival::Stored(_)) {
             let at = self.storage.state.now.wall;
             self.storage.record(Record::OriginTaken { store: target, origin: published, at }, on_disk);
@@ -101,6 +120,7 @@ impl Broker {
         target: StoreKey,
         parcel: &mut StoredEvent,
         origin: Option<Origin>,
+        again: AfterCrash,
     ) -> Arrival {
         let (facts, topic) =
             (Facts::of(parcel), parcel.extra.as_ref().and_then(|extra| extra.topic.as_deref()));
@@ -111,7 +131,7 @@ impl Broker {
         let store = &self.storage.state.stores[target];
         let needed = self.storage.state.is_needed(store);
         if !(needed && store.keeps_on_disk(parcel.durable)) {
-            self.storage.remember_unwritten(target, origin);
+            self.storage.remember_unwritten(target, origin, again);
         }
         if origin.is_none() {
             self.storage.prove_identity(target);
@@ -122,9 +142,17 @@ impl Broker {
 
 impl Storage {
     /// Writes the origin of a parcel that is not written itself: it must not be taken again all the same (DUP-5).
-    pub(crate) fn remember_unwritten(&mut self, target: StoreKey, origin: Option<Origin>) {
-        if let Some(origin) = origin.filter(|_| self.state.stores[target].remembers_on_disk()) {
-            self.record(Record::OriginTaken { store: target, origin, at: self.state.now.wall }, true);
+    pub(crate) fn remember_unwritten(&mut self, target: StoreKey, origin: Option<Origin>, again: AfterCrash) {
+        let store = &self.state.stores[target];
+        let Some(origin) = origin.filter(|_| store.remembers_on_disk()) else { return };
+        let record = Record::OriginTaken { store: target, origin, at: self.state.now.wall };
+        match again {
+            AfterCrash::MayComeAgain => self.record(record, true),
+            AfterCrash::IsGone => {
+                let last_after = store.last_after;
+                self.record_unawaited(record);
+                self.state.stores[target].last_after = last_after;
+            }
         }
     }
 

@@ -31,7 +31,7 @@ const MUCH_WAITS: u64 = 16_384;
 /// With this many ready messages, dispatch waits for the sync, so that unsynced messages use no credit.
 const BURST: u64 = 32;
 /// Credit from which on consumers count as able to take a burst.
-pub(crate) const WIDE_WINDOW: u64 = 256;
+const WIDE_WINDOW: u64 = 256;
 /// Messages that one task of dispatch tries against selectors at most.
 const TRIES_PER_TASK: usize = 2_000;
 
@@ -112,13 +112,7 @@ impl Broker {
             return Done::All;
         }
         let mut tries = TRIES_PER_TASK;
-        let before = self.storage.state.stores[key].counters.delivered_total;
         let done = self.dispatch_with(key, &mut tries);
-        let has_delivered =
-            |store: &Store| store.counters.delivered_total > before && !store.is_transmission();
-        if self.storage.state.store(key).is_some_and(has_delivered) {
-            self.storage.mark_backlog(key);
-        }
         if tries < TRIES_PER_TASK
             && let Some(queue) = self.storage.state.store_mut(key).and_then(Store::queue_mut)
             && queue.routes.owners.as_mut().is_some_and(|owners| owners.wishes.get_mut().are_new())

@@ -172,6 +172,8 @@ pub(crate) struct Work {
     pub(crate) pending: Vec<u8>,
     pub(crate) encoder: Encoder,
     pub(crate) last_step: Step,
+    /// The latest step that may have created or changed something that clients attach to.
+    pub(crate) last_definition: Step,
     /// The step under way is one transaction's, and is not cut.
     whole: bool,
     pub(crate) out: Output,
@@ -197,6 +199,7 @@ impl Work {
             pending: Vec::new(),
             encoder: Encoder::default(),
             last_step: Step(0),
+            last_definition: Step(0),
             whole: false,
             out: Output::default(),
         }
@@ -292,6 +295,12 @@ impl Work {
     /// The latest step that has records, under way or done.
     pub(crate) fn latest_step(&self) -> Step {
         Step(self.last_step.0 + u64::from(!self.pending.is_empty()))
+    }
+
+    /// The step that must be durable before a client builds on the queue or subscription that it has just attached to. The
+    /// acknowledgements of earlier consumers are no part of that.
+    pub(crate) fn step_for_attach(&self) -> Step {
+        self.last_definition.max(self.step_under_way())
     }
 
     /// Answers an operator, who is shown nothing that a crash could take back.

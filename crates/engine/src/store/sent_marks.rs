@@ -1,10 +1,10 @@
 //! Sent marks say on disk which messages may have been delivered before a crash (AK-10).
-//! A delivery waits for the first mark that covers it, and for no later one.
+//! A delivery waits for the first mark that covers it, and for no later one. The mark runs ahead of consumers at their own
+//! pace, so that this sync is over when they get there.
 
 use crate::channel::reader::Attempts;
 use crate::effect::Step;
 use crate::queue::Queue;
-use crate::queue::dispatch::WIDE_WINDOW;
 use crate::storage::Storage;
 use crate::store::Store;
 use postroad_model::id::{EventId, StoreKey};
@@ -12,6 +12,16 @@ use postroad_record::{Place, Record};
 
 /// Messages in a block at most. A block is the window of a consumer, and is marked at once.
 pub(crate) const BLOCK: u64 = 1_024;
+/// The mark is ahead by as many ids as consumers pass in so many milliseconds, within the next two bounds.
+const LEAD_MS: u64 = 2_000;
+const LEAST_LEAD: u64 = 4;
+const MOST_LEAD: u64 = 4 * BLOCK;
+/// Ids that consumers pass before the mark has a lead: a few deliveries are no pace.
+const LEAD_FROM: u64 = 6;
+/// The lead may always grow to this.
+const FIRST_LEAD: u64 = 16;
+/// Ids of future messages that the lead may cover, for consumers that come only after their message.
+const LEAD_BEYOND_NEWEST: u64 = 32;
 
 /// The steps that moved the sent mark of a queue or named object lately, oldest first, each with the mark before it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -19,6 +29,19 @@ pub(crate) struct SentMarks {
     /// The step that covers everything before `latest`. It is on this disk, but may not be safe in a cluster yet.
     earlier: Step,
     latest: Vec<(Step, EventId)>,
+    /// The first event that was delivered since the start.
+    first: EventId,
+    renewal: Renewal,
+}
+
+/// The delivery that last moved the mark ahead.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+struct Renewal {
+    event: EventId,
+    /// Ids behind it that the mark was to cover.
+    lead: u64,
+    /// Monotonic time in milliseconds.
+    at: u64,
 }
 
 impl SentMarks {
@@ -27,6 +50,21 @@ impl SentMarks {
         let written = self.latest.partition_point(|&(step, _)| step <= durable);
         self.earlier = self.latest.drain(..written).fold(self.earlier, |last, (step, _)| last.max(step));
         self.latest.push((step, before));
+    }
+
+    /// Events up to this one are covered, and far enough from the mark: their deliveries need no look at it.
+    pub(crate) const fn renewed_up_to(&self) -> EventId {
+        self.renewal.event.saturating_add(self.renewal.lead / 4)
+    }
+
+    /// The lead for the pace since the last renewal. It doubles at most, so that a few quick deliveries flag few messages.
+    fn lead_at(&self, id: EventId, now: u64) -> u64 {
+        let Renewal { event, lead, at } = self.renewal;
+        if self.first == 0 || id - self.first < LEAD_FROM {
+            return 0;
+        }
+        let paced = (id - event).saturating_mul(LEAD_MS) / now.saturating_sub(at).max(1);
+        paced.min(FIRST_LEAD.max(2 * lead)).clamp(LEAST_LEAD, MOST_LEAD)
     }
 
     /// The step that must be durable before an event is sent.
@@ -67,23 +105,47 @@ impl Storage {
         is_new
     }
 
-    /// Marks durably that deliveries up to `id`, and some of a consumer's window behind it, may have been sent (AK-10).
+    /// Marks durably that deliveries up to `id`, and some behind it, may have been sent (AK-10): a consumer's window, or the lead.
     pub(crate) fn mark_sent(&mut self, place: Place, key: StoreKey, id: EventId, window: u64) {
         let store = &self.state.stores[key];
-        let (marked, is_exact) = match place {
+        let (marked, marks, is_exact) = match place {
             Place::Store(_) => {
-                (store.sent_up_to, store.expect_queue().settings.redelivery.persist_count_before_delivery)
+                let is_exact = store.expect_queue().settings.redelivery.persist_count_before_delivery;
+                (store.sent_up_to, &store.marked, is_exact)
             }
             Place::Object(object) => match self.state.objects.get(&object) {
-                Some(object) if object.settings.persistent => (object.sent_up_to, object.counts_ahead()),
+                Some(object) if object.settings.persistent => {
+                    (object.sent_up_to, &object.marked, object.counts_ahead())
+                }
                 _ => return,
             },
         };
-        let ahead = if is_exact { 0 } else { window.min(BLOCK) };
         // Behind the newest event that was ever on disk there is nothing to look up.
-        let may_be_on_disk = id > marked && id < store.durable_next;
-        if may_be_on_disk && store.log.get(id).is_some_and(|e| e.on_disk()) {
-            self.record(Record::Sent { place, up_to: id.saturating_add(ahead) }, true);
+        let may_be_on_disk = id > marks.renewed_up_to() && id < store.durable_next;
+        if !may_be_on_disk || !store.log.get(id).is_some_and(|e| e.on_disk()) {
+            return;
+        }
+        let at = self.state.now.mono;
+        let paced = marks.lead_at(id, at).min((store.durable_next - id).saturating_add(LEAD_BEYOND_NEWEST));
+        let lead = match paced {
+            _ if is_exact => 0,
+            // Without a pace the mark moves only when it is reached.
+            0 if id <= marked => window.min(marked - id),
+            _ => paced.max(window.min(BLOCK)),
+        };
+        let marks = match place {
+            Place::Store(_) => &mut self.state.stores[key].marked,
+            Place::Object(object) => &mut self.state.objects[&object].marked,
+        };
+        if marks.first == 0 {
+            marks.first = id;
+        }
+        marks.renewal = Renewal { event: id, lead, at };
+        let up_to = id.saturating_add(lead);
+        if id > marked {
+            self.record(Record::Sent { place, up_to }, true);
+        } else if id.saturating_add(lead / 2) > marked {
+            self.record_unawaited(Record::Sent { place, up_to });
         }
     }
 
@@ -99,22 +161,6 @@ impl Storage {
         if ahead > 0 {
             let up_to = id + ahead - 1;
             self.record(Record::Sent { place: Place::Store(key), up_to }, true);
-        }
-    }
-
-    /// Keeps the sent mark of a queue three to four blocks ahead of fast consumers that go through a backlog. Otherwise they would
-    /// stop for a sync after each block. Call it behind the deliveries of a step: later ones in that step would wait for the record.
-    pub(crate) fn mark_backlog(&mut self, key: StoreKey) {
-        let store = &self.state.stores[key];
-        let queue = store.expect_queue();
-        let block = block_ahead(queue);
-        if block < WIDE_WINDOW || store.counters.delivered_total < BLOCK || queue.ready.len() <= block {
-            return;
-        }
-        let Some((_, next)) = queue.ready.first() else { return };
-        let unmarked = store.sent_up_to + 1;
-        if (next..=next + 3 * block).contains(&unmarked) && unmarked < store.durable_next {
-            self.record(Record::Sent { place: Place::Store(key), up_to: next + 4 * block }, true);
         }
     }
 }

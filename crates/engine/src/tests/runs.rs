@@ -116,7 +116,7 @@ fn a_consumer_of_a_backlog_does_not_stop_for_sent_marks() {
 }
 
 #[test]
-fn sent_marks_of_a_backlog_cover_what_was_sent_and_four_windows_at_most() {
+fn sent_marks_of_a_backlog_cover_what_was_sent_and_four_blocks_at_most() {
     let mut broker = in_a_backlog();
     broker.auto_sync = false;
     (4..10).for_each(|windows| broker.credit("A", windows * 500, false));
@@ -125,7 +125,7 @@ fn sent_marks_of_a_backlog_cover_what_was_sent_and_four_windows_at_most() {
     broker.auto_sync = true;
     continue_with(&mut broker, "consume B q credit=5000");
     let flagged = broker.consumers["B"].got.iter().take_while(|got| got.count > 0).count();
-    assert!((sent..=1_501 + 4 * 500).contains(&flagged), "{flagged} are flagged, {sent} were sent");
+    assert!((sent..=1_501 + 4 * 1_024).contains(&flagged), "{flagged} are flagged, {sent} were sent");
 }
 
 #[test]

@@ -29,6 +29,10 @@ const ACCEPT_COST: usize = 16;
 /// The same for a delivery that may become a dead letter.
 const OUTCOME_COST: usize = 1_024;
 
+/// Bytes of persistent messages, of all open transactions, that are not written before their commits. A send promises nothing, and
+/// a sync that it began would make the commit wait for a second one.
+const MAX_DEFERRED: u64 = 8 << 20;
+
 /// Bytes of the reason that a spoilt transaction keeps. It may quote what the client wrote.
 const MAX_REASON: usize = 1_024;
 
@@ -297,10 +301,35 @@ impl<'a> Coordinator<'a> {
         let uid = store.uid;
         let body = engine.broker.storage.state.bodies.take_in(Sent::New(message.message));
         engine.broker.storage.state.bodies.hold(body, false);
-        if durable {
+        let most_deferred = MAX_DEFERRED.min(engine.state().settings.memory / 16);
+        let deferred = if durable && engine.transactions.deferred + size <= most_deferred { size } else { 0 };
+        engine.transactions.deferred += deferred;
+        if durable && deferred == 0 {
             engine.broker.storage.write_body(body, in_queue);
         }
-        Ok(Put { admitted, uid, name, body, message: looked_into, in_memory, has_room, promised_bytes })
+        Ok(Put {
+            admitted,
+            uid,
+            name,
+            body,
+            message: looked_into,
+            in_memory,
+            deferred,
+            has_room,
+            promised_bytes,
+        })
+    }
+
+    /// Writes the messages that have waited for the end of their transaction. They share its sync, but not its step: that has
+    /// its limit, and a message is read back with its whole step.
+    pub(super) fn write_deferred(&mut self, transaction: &mut Transaction) {
+        for put in transaction.puts.iter_mut().filter(|put| put.deferred > 0) {
+            self.engine.transactions.deferred -= std::mem::take(&mut put.deferred);
+            let storage = self.engine.storage();
+            let in_queue = storage.state.store(put.admitted.store).is_some_and(Store::is_queue);
+            storage.write_body(put.body, in_queue);
+            storage.work.commit();
+        }
     }
 
     /// Takes outcomes that a transaction is to make final. The deliveries leave their consumer's window, and nobody else gets
@@ -503,8 +532,9 @@ impl<'a> Coordinator<'a> {
     }
 
     /// The same for a transaction that was checked. The record `with` stands in the same step.
-    pub(super) fn make_true(&mut self, transaction: Transaction, with: Option<Record>) -> Step {
+    pub(super) fn make_true(&mut self, mut transaction: Transaction, with: Option<Record>) -> Step {
         let mut refused = Vec::new();
+        self.write_deferred(&mut transaction);
         self.engine.storage().work.begin_whole_step();
         for enlisted in transaction.outcomes {
             let consumer = enlisted.consumer;

@@ -47,6 +47,8 @@ pub(crate) struct Transactions {
     last: u64,
     /// Bytes of messages that are in memory for transactions alone.
     in_memory: u64,
+    /// Bytes of persistent messages that are written with their commits.
+    deferred: u64,
     /// Messages and outcomes of all of them.
     pub(crate) operations: usize,
     /// The sum of their costs.
@@ -95,6 +97,8 @@ struct Put {
     message: Option<Message>,
     /// Bytes that it takes in memory.
     in_memory: u64,
+    /// Bytes that are written with the commit.
+    deferred: u64,
     /// Its store has promised room for it.
     has_room: bool,
     /// The bytes of that room.

@@ -158,7 +158,17 @@ fn resumed_put(state: &mut State, send: PreparedSend) -> Option<Put> {
     state.bodies.hold(body, false);
     let admitted = Admitted::from(&send);
     let message = send.message.and_then(|(annotations, bytes)| Message::from_stored(bytes, annotations).ok());
-    Some(Put { admitted, uid: send.uid, name, body, message, in_memory: 0, has_room, promised_bytes })
+    Some(Put {
+        admitted,
+        uid: send.uid,
+        name,
+        body,
+        message,
+        in_memory: 0,
+        deferred: 0,
+        has_room,
+        promised_bytes,
+    })
 }
 
 fn resumed_acks(state: &mut State, acks: &PreparedAcks) -> Option<Enlisted> {

@@ -115,6 +115,7 @@ impl Coordinator<'_> {
     pub(super) fn forget_puts(&mut self, puts: Vec<Put>) {
         for put in puts {
             self.engine.transactions.in_memory -= put.in_memory;
+            self.engine.transactions.deferred -= put.deferred;
             self.engine.broker.storage.state.bodies.release(put.body, false);
             if let Some(store) = self.engine.broker.storage.state.store_mut(put.admitted.store)
                 && store.was_identity(put.uid)

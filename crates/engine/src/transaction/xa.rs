@@ -256,7 +256,7 @@ impl Coordinator<'_> {
             let has_work = self.drop_branch(&xid);
             return if has_work && !is_repeated { Err(duplicate(&xid)) } else { Ok(XaAnswer::Done) };
         }
-        let held = self.gather(&xid)?;
+        let mut held = self.gather(&xid)?;
         if held.transaction.operations == 0 {
             self.tell_parts(held.askers, false);
             return Ok(XaAnswer::ReadOnly);
@@ -265,6 +265,7 @@ impl Coordinator<'_> {
             self.undo_held(held, true);
             return Err(refused(&reason));
         }
+        self.write_deferred(&mut held.transaction);
         let branch = Box::new(prepared::durable_part(self.engine.storage(), &held.transaction, stamp));
         let record = Record::Prepared { xid: xid.clone(), branch };
         if record.level() > self.engine.level() {

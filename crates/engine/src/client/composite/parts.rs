@@ -46,7 +46,7 @@ pub(crate) fn open(broker: &mut Broker, conn: ConnId, link: LinkNo, spec: &Consu
                 default_prefetch,
             };
             let work = &mut broker.storage.work;
-            work.emit(work.latest_step(), Effect::ConsumerOpened { conn, link, consumer, resolved });
+            work.emit(work.step_for_attach(), Effect::ConsumerOpened { conn, link, consumer, resolved });
         }
         Err(refusal) => broker.storage.work.refuse_link(conn, link, refusal),
     }

@@ -8,7 +8,7 @@ use crate::client::redelivery::Tries;
 use crate::command::{Arriving, ConnId, LinkNo, ProducerKey};
 use crate::effect::Step;
 use crate::engine::Engine;
-use crate::ingest::arrive::Arrival;
+use crate::ingest::arrive::{AfterCrash, Arrival};
 use crate::ingest::event::Facts;
 use crate::ingest::{Body, Candidate, Source};
 use crate::link::flow::channel_wait::ChannelWait;
@@ -400,6 +400,8 @@ impl Intake<'_> {
         let is_returning = event.extra.as_ref().is_some_and(|extra| home::is_returning(&extra.path));
         let arrival = if is_returning && self.is_stored && self.state().stores[store].is_transmission() {
             home::pass_on_disk(self.broker, store, event)
+        } else if self.is_gone_after_crash(event) {
+            self.broker.arrive_as(store, event, AfterCrash::IsGone)
         } else {
             arrive(self.broker, store, event)
         };
@@ -431,6 +433,15 @@ impl Intake<'_> {
             Arrival::Refused(refusal) | Arrival::NoRoom(refusal) => self.dead_letter(event, store, &refusal),
             Arrival::Undecidable => self.dead_letter(event, store, &undecidable(self.state(), store)),
         }
+    }
+
+    /// Whether a message can't come again after a crash of this broker. A Postroad neighbour gives a message that it has only in
+    /// memory to one start of this broker alone (NET-1001). Joins and publications make copies, which may take several routes.
+    fn is_gone_after_crash(&self, event: &StoredEvent) -> bool {
+        let is_only_copy = |extra: &Extra| extra.path.is_empty() && extra.topic.is_none() && !extra.archived;
+        !self.is_stored
+            && event.extra.as_deref().is_some_and(is_only_copy)
+            && !self.state().links.foreign.is_near
     }
 
     /// Keeps a publication that is repeated for a broker further on. It keeps the name that its topic has in the network.

@@ -6,7 +6,7 @@
 
 use crate::broker::Broker;
 use crate::client::redelivery::Tries;
-use crate::ingest::arrive::Arrival;
+use crate::ingest::arrive::{AfterCrash, Arrival};
 use crate::ingest::event::Facts;
 use crate::ingest::{Body, Candidate, Source};
 use crate::link::flow::receive;
@@ -212,7 +212,7 @@ pub(crate) fn take_back(
     let source = if place.is_some() { Source::Returned } else { Source::Forwarded };
     broker.admit(key, source, &Candidate::new(Body::Held(event.body), &facts))?;
     if !durable {
-        broker.storage.remember_unwritten(key, extra.origin);
+        broker.storage.remember_unwritten(key, extra.origin, AfterCrash::MayComeAgain);
     }
     let extra = Some(Arc::new(extra));
     let Some(id) = place else {
