@@ -97,7 +97,7 @@ impl Pair {
         let called = Adapter::new(conn, called.0, "caller:4711".into(), called.1);
         for (at, adapter) in [(at, caller), (1 - at, called)] {
             let (input, output) = (BytesMut::new(), BytesMut::new());
-            self.brokers[at].wires.push(Wire { adapter, input, output, cut: false });
+            self.brokers[at].wires.push(Wire { adapter, input, output, cut: false, is_slow: false });
         }
     }
 
@@ -522,4 +522,55 @@ fn damaged_bytes_end_the_connection_and_nothing_else() {
         pair.brokers[B].expect(witness, &["orders#0 accepted"]);
     }
     assert!((20..200).contains(&ended), "{ended} connections ended");
+}
+
+/// Bytes that cross a slow link while a small message waits, after these messages were sent to other queues.
+fn bytes_ahead(backlogs: &[(&str, usize, usize)]) -> usize {
+    let mut pair = Pair::linked();
+    let mut reader = 0;
+    let mut senders = Vec::new();
+    for queue in backlogs.iter().map(|(queue, ..)| *queue).chain(["urgent"]) {
+        pair.brokers.iter_mut().for_each(|broker| broker.queue(queue, QueueSettings::default()));
+        reader = pair.brokers[B].connect(queue);
+        pair.brokers[B].receiver(reader, queue, 10_000);
+        senders.push(pair.sender(A, queue));
+    }
+    pair.wait(1_000);
+    pair.brokers[B].lines(reader);
+    pair.piece = 32 << 10;
+    pair.brokers[A].wires[0].is_slow = true;
+    for (&(_, count, size), &(client, link)) in backlogs.iter().zip(&senders) {
+        let message = text(&"x".repeat(size));
+        for _ in 0..count {
+            pair.brokers[A].send(client, link, &message);
+        }
+    }
+    let (client, link) = senders[backlogs.len()];
+    pair.brokers[A].send(client, link, &text("small"));
+    let mut crossed = 0;
+    while pair.brokers[B].lines(reader).is_empty() {
+        crossed += pair.brokers[A].wires[0].output.len().min(pair.piece);
+        assert!(pair.carry(), "the small message never comes");
+        // The line carries 20 Mbit/s.
+        pair.brokers.iter_mut().for_each(|broker| broker.wait(13));
+    }
+    pair.piece = usize::MAX;
+    pair.run();
+    for (number, &(_, count, _)) in backlogs.iter().enumerate() {
+        let lines = pair.brokers[B].lines(number);
+        assert_eq!(lines.iter().filter(|line| line.contains("r#")).count(), count, "the others come too");
+    }
+    crossed
+}
+
+#[test]
+fn a_small_message_waits_for_a_mebibyte_of_other_queues_at_most() {
+    for size in [3 << 20, 30 << 20] {
+        let one_large = bytes_ahead(&[("files", 1, size)]);
+        let two_large = bytes_ahead(&[("files", 1, size / 2), ("films", 1, size / 2)]);
+        let many = bytes_ahead(&[("files", size / (64 << 10), 64 << 10)]);
+        assert!(one_large.max(two_large) <= 1 << 20, "of {size} bytes: {one_large} and {two_large}");
+        // The message that reaches the limit is sent whole, and the last read brings more than was waited for.
+        assert!(many <= (1 << 20) + (128 << 10), "of {size} bytes in many messages: {many}");
+    }
 }

@@ -80,6 +80,8 @@ pub struct Connection {
     pub(crate) runs: Vec<Run>,
     /// Bytes of payload that wait in the queues of sending links.
     pub(crate) waiting_bytes: u64,
+    /// Large deliveries are written in slices ([`Self::interleave`]).
+    pub(crate) interleaves: bool,
     clock: Clock,
 }
 
@@ -164,6 +166,7 @@ impl Connection {
             states: CommonStates::new(),
             runs: Vec::new(),
             waiting_bytes: 0,
+            interleaves: false,
         }
     }
 
@@ -208,6 +211,9 @@ impl Connection {
     /// Moves all bytes that are ready to the end of `output`; whether there were any.
     pub fn poll_output(&mut self, output: &mut Output) -> bool {
         let before = output.len();
+        if self.interleaves {
+            self.write_slice();
+        }
         self.flush();
         self.early.drain_into(output);
         if self.local_open {

@@ -146,6 +146,7 @@ impl Adapter {
         if let Some(peer) = &mut self.peer {
             peer.reads_short_form = handshake::reads_short_form(open);
         }
+        self.amqp.interleave();
         self.stage = Stage::Known;
         self.client.clone_from(&hello.name);
         let (user, address) = (self.user.clone(), self.peer_address.clone());

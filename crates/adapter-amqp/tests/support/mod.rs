@@ -54,6 +54,8 @@ pub struct Wire {
     pub output: BytesMut,
     /// Nothing passes any more.
     pub cut: bool,
+    /// Its adapter is asked for more only when all output has gone, as a socket's is.
+    pub is_slow: bool,
 }
 
 /// One client and its adapter.
@@ -260,7 +262,7 @@ impl World {
         }
         commands.into_iter().for_each(|command| self.command(command));
         let mut commands = Vec::new();
-        for wire in &mut self.wires {
+        for wire in self.wires.iter_mut().filter(|wire| !wire.is_slow || wire.output.is_empty()) {
             let mut output = Output::new();
             wire.adapter.output(&mut output, &mut commands);
             moved |= output.has_remaining();

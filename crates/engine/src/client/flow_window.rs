@@ -70,6 +70,10 @@ pub(crate) struct UnderWay {
 }
 
 impl UnderWay {
+    pub(crate) const fn bytes(&self) -> u64 {
+        self.bytes
+    }
+
     /// Bytes that may still be sent. The last message may be larger.
     pub(crate) const fn room(&self) -> u64 {
         MOST_BYTES.saturating_sub(self.bytes)

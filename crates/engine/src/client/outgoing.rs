@@ -22,6 +22,8 @@ const COUNTED_FROM: u64 = 16 * 1024;
 const AHEAD_MS: u64 = 64;
 /// Bytes that the fastest neighbour is given ahead.
 const MOST_AHEAD: u64 = 8 * 1024 * 1024;
+/// Bytes that the flows of a held link share, so that a small message passes the backlog of another queue.
+const PASSING: u64 = 512 * 1024;
 
 /// The bytes that a neighbour's connection has taken lately. Every transfer waits for a sync, so a fixed bound would either let
 /// a fast line stand idle, or put minutes of messages before an urgent one on a slow line.
@@ -71,6 +73,14 @@ impl Consumer {
 }
 
 impl Clients {
+    /// Bytes that a flow may still give while its link is held; `None` if that is not held.
+    pub(crate) fn passing_room(&self, key: ConsumerKey) -> Option<u64> {
+        let consumer = &self.consumers[key];
+        let conn = self.conns.get(&consumer.conn).filter(|conn| conn.held)?;
+        let share = (PASSING / conn.consumers.len().max(1) as u64).max(COUNTED_FROM);
+        Some(share.saturating_sub(consumer.under_way.as_ref()?.bytes()))
+    }
+
     /// Adds what a consumer was sent to the count of its connection. That connection, if its consumers are to be held now.
     pub(crate) fn count_on_the_way(&mut self, key: ConsumerKey, now: u64) -> Option<ConnId> {
         let consumer = self.consumers.get_mut(key)?;
@@ -121,10 +131,13 @@ impl Broker {
     /// Stops or wakes all consumers of a connection. It happens once for many messages, so it may look at each.
     pub(crate) fn hold_consumers(&mut self, conn: ConnId, hold: bool) {
         let Some(state) = self.clients.conns.get(&conn) else { return };
-        let consumers: Vec<ConsumerKey> = state.consumers.iter().copied().collect();
+        let mut consumers: Vec<ConsumerKey> = state.consumers.iter().copied().collect();
+        // The first flow to go on may use up the link again, so a backlog comes last.
+        consumers.sort_by_key(|key| self.clients.consumers[*key].under_way.as_ref().map(|sent| sent.bytes()));
         for key in consumers {
             let consumer = &mut self.clients.consumers[key];
-            if consumer.part.is_some() {
+            // A flow stops by itself, at the first message beyond its passing room.
+            if consumer.part.is_some() || (hold && consumer.under_way.is_some()) {
                 continue;
             }
             consumer.held = hold;

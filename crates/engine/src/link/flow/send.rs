@@ -64,6 +64,7 @@ pub(crate) fn give(
     if refuse_too_large(broker, queue, choice, key, line) || refuse_barred(broker, queue, choice, line) {
         return 0;
     }
+    let Some(passing) = room_on_link(broker, queue, choice) else { return 0 };
     let onward = broker.storage.state.links.onward.take();
     let Broker { storage: Storage { state, work }, clients, .. } = broker;
     let (store, flow) = (&state.stores[queue], &state.links.outflows[key]);
@@ -77,7 +78,8 @@ pub(crate) fn give(
     let (most_bytes, mut bytes) = (consumer.under_way.as_ref().map_or(u64::MAX, |sent| sent.room()), 0);
     for (id, number) in ids.zip(first..) {
         let entry = &store.log[id];
-        let Some(message) = giver.message_of(entry) else { break };
+        let fits = |message: &&Message| bytes + message.len() as u64 <= passing;
+        let Some(message) = giver.message_of(entry).filter(fits) else { break };
         let (transfer, added) = giver.transfer(entry, message, number);
         let consumer = &mut clients.consumers[choice.consumer];
         consumer.note_sent(id);
@@ -121,6 +123,18 @@ pub(crate) fn give(
         broker.hold_consumers(conn, true);
     }
     given.len() - 1
+}
+
+/// Bytes that a flow may give now. If its link is held and the chosen message is too large to pass, the flow is held too.
+fn room_on_link(broker: &mut Broker, queue: StoreKey, choice: &Choice) -> Option<u64> {
+    let Some(room) = broker.clients.passing_room(choice.consumer) else { return Some(u64::MAX) };
+    let state = &broker.storage.state;
+    if state.bodies.size(state.stores[queue].log[choice.event].event().body) <= room {
+        return Some(room);
+    }
+    broker.clients.consumers[choice.consumer].held = true;
+    broker.note_window(choice.consumer);
+    None
 }
 
 /// Whether the chosen consumer would get the messages behind the chosen one, too.

@@ -107,11 +107,12 @@ fn note_answer(broker: &mut Broker, key: ConsumerKey, event: &FlowEvent) {
     else {
         return;
     };
-    let Some(Consumer { under_way: Some(under_way), store, .. }) = broker.clients.consumers.get_mut(key)
+    let Some(Consumer { under_way: Some(under_way), store, held, .. }) =
+        broker.clients.consumers.get_mut(key)
     else {
         return;
     };
-    let was_full = under_way.room() == 0;
+    let was_full = std::mem::take(held) || under_way.room() == 0;
     under_way.note_answered(delivery);
     if was_full {
         broker.storage.work.schedule(Task::Dispatch(*store));
