@@ -236,6 +236,10 @@ table! {
     Vec<StoreCount> = Response::Counted(Counts::Stores(counts)) => counts, {
         count_stores(kind: StoreKind, after: Option<Arc<str>>, limit: usize) =>
             Console(ConsoleRequest::Count(CountRequest::Stores { kind, after, limit }));
+        count_changed_stores(limit: usize) => Console(ConsoleRequest::Count(CountRequest::ChangedStores { limit }));
+    }
+    Option<Vec<(StoreKind, Arc<str>)>> = Response::Counted(Counts::Gone(names)) => names, {
+        gone_stores() => Console(ConsoleRequest::Count(CountRequest::GoneStores));
     }
     Vec<u64> = Response::Counted(Counts::Stranded(counts)) => counts, {
         count_stranded(queues: Vec<Arc<str>>) => Console(ConsoleRequest::Count(CountRequest::Stranded(queues)));

@@ -19,6 +19,13 @@ pub enum CountRequest {
         /// At most so many.
         limit: usize,
     },
+    /// Begins a round of [`Self::ChangedStores`], and asks for the stores that were deleted since the last one.
+    GoneStores,
+    /// Those of further stores that changed between the last two requests for [`Self::GoneStores`].
+    ChangedStores {
+        /// At most so many; fewer if they are the last.
+        limit: usize,
+    },
     /// Messages of these queues that match no consumer.
     Stranded(Vec<Arc<str>>),
     /// Those of clients.
@@ -34,8 +41,10 @@ pub enum CountRequest {
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(untagged)]
 pub enum Counts {
-    /// In the order of their names.
+    /// In the order of their names, unless changed ones were asked for.
     Stores(Vec<StoreCount>),
+    /// Kinds and names, which newer stores may have again. `None` if the changes since the last round are unknown.
+    Gone(Option<Vec<(StoreKind, Arc<str>)>>),
     /// In the order of the request.
     Stranded(Vec<u64>),
     /// In the order of their numbers.

@@ -3,7 +3,7 @@
 //! the engine and nothing else.
 
 use postroad_engine::ReplayError;
-use postroad_engine::{Command, Engine, Now, Output, Step};
+use postroad_engine::{Command, Engine, Now, Output, Snapshot, Step};
 use postroad_model::settings::BrokerSettings;
 use postroad_record::{Format, FramePlace};
 use std::collections::BTreeSet;
@@ -121,6 +121,16 @@ impl Driven {
     /// As [`Engine::clear_segments`].
     pub(crate) fn clear_segments(&mut self, segments: &BTreeSet<u64>) {
         self.each(|engine| engine.clear_segments(segments.clone()));
+    }
+
+    /// As [`Engine::draft_checkpoint`]. It changes no output, so the twin does without.
+    pub(crate) fn draft_checkpoint(&mut self) -> Option<Snapshot> {
+        self.engine.draft_checkpoint()
+    }
+
+    /// As [`Engine::drop_draft`].
+    pub(crate) fn drop_draft(&mut self) {
+        self.engine.drop_draft();
     }
 
     /// As [`Engine::take_output`].

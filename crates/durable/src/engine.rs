@@ -16,6 +16,9 @@ use postroad_model::refusal::Refusal;
 /// Pieces of waiting work done at once when the last connections are gone.
 const TASKS_AT_THE_END: usize = 64;
 
+/// Bytes of a checkpoint that are appended at once while clients are served.
+const CHECKPOINT_AT_ONCE: u64 = 512 << 10;
+
 /// Steps that are appended before their turn is over.
 const EARLY_STEPS: usize = 48;
 
@@ -73,6 +76,8 @@ pub struct DurableEngine<R> {
     pub(crate) outbox: Outbox<R>,
     next_reply: u64,
     checkpoints: u64,
+    /// The next turn encodes more of a checkpoint.
+    is_drafting: bool,
     /// Nothing is moved any more: the end is near.
     ending: bool,
     /// Reused from turn to turn.
@@ -98,6 +103,7 @@ impl<R> DurableEngine<R> {
             outbox: Outbox::default(),
             next_reply: 1,
             checkpoints: 0,
+            is_drafting: false,
             ending: false,
             out: Output::default(),
         }
@@ -182,8 +188,11 @@ impl<R> DurableEngine<R> {
             }
         }
         self.out.steps = steps;
+        self.is_drafting = false;
         if self.log.wants_checkpoint(self.engine.engine().live_segments()) {
             self.checkpoint()?;
+        } else if self.log.waiting() == 0 {
+            self.engine.drop_draft();
         }
         for (after, effect) in self.out.effects.drain(..) {
             self.outbox.take(after, effect);
@@ -191,30 +200,34 @@ impl<R> DurableEngine<R> {
         Ok(())
     }
 
-    /// Writes the state into the journal, so that what lies before can be freed and a start has little to read. On a full
-    /// disk only if all of it fits.
+    /// Encodes more of the state, and writes it into the journal once it is whole, so that what lies before can be freed and a start
+    /// has little to read. On a full disk only if all of it fits.
     fn checkpoint(&mut self) -> Result<(), DurableError> {
         if self.replica.as_ref().is_some_and(|replica| replica.group.is_changing()) {
             // The members are part of the state, and who they are is open.
             return Ok(());
         }
-        let mut pieces = Vec::new();
-        self.engine.engine().snapshot(&mut |piece| pieces.push(piece.to_vec()));
-        if !self.log.has_room_for(&pieces, self.engine.engine().live_segments().len()) {
+        let Some(snapshot) = self.engine.draft_checkpoint() else {
+            self.is_drafting = true;
+            return Ok(());
+        };
+        let behind = match &self.replica {
+            Some(replica) => replica.behind_checkpoint(replica.group.end())?,
+            None => Vec::new(),
+        };
+        if !self.log.has_room_for(&snapshot, &behind, self.engine.engine().live_segments().len()) {
             return Ok(());
         }
         self.checkpoints += 1;
-        let mut behind = Vec::new();
         if let Some(replica) = &mut self.replica {
-            let at = replica.group.end();
-            behind = replica.behind_checkpoint(at)?;
-            replica.checkpoint_waits(at);
+            replica.checkpoint_waits(replica.group.end());
             self.log.next_checkpoint_is_unsafe();
             self.engine.each(Engine::tell_swept);
-            self.engine.each(Engine::tell_counts);
+            self.engine.each(|engine| engine.tell_counts(&snapshot));
         }
         let needed = self.engine.engine().live_segments().keys().copied().collect();
-        self.log.append_checkpoint(pieces, behind, needed)
+        let at_once = if self.ending { u64::MAX } else { CHECKPOINT_AT_ONCE };
+        self.log.append_checkpoint(snapshot, behind, needed, at_once)
     }
 
     /// Takes the frames that were appended since the last call: to be written and synced, in the order in which they
@@ -357,7 +370,11 @@ impl<R> DurableEngine<R> {
     /// As [`Self::flush`].
     pub fn checkpoint_at_end(&mut self) -> Result<(), DurableError> {
         let again = std::mem::replace(&mut self.ending, true);
-        if !again && self.log.wants_last_checkpoint() { self.checkpoint() } else { Ok(()) }
+        self.is_drafting = !again && self.log.wants_last_checkpoint();
+        while std::mem::take(&mut self.is_drafting) {
+            self.checkpoint()?;
+        }
+        Ok(())
     }
 
     /// Whether a checkpoint was begun that is not complete yet.
@@ -405,7 +422,7 @@ impl<R> DurableEngine<R> {
     /// The monotonic time at which [`Self::run`] is to be called next, if nothing else happens before.
     #[must_use]
     pub fn next_deadline(&self) -> Option<u64> {
-        self.engine.engine().next_deadline()
+        if self.is_drafting || self.log.is_pausing() { Some(0) } else { self.engine.engine().next_deadline() }
     }
 
     /// Connections that are registered.

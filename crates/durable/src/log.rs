@@ -2,7 +2,7 @@
 
 use crate::engine::DurableError;
 use crate::member::frames::{Followed, GroupFrames};
-use postroad_engine::{SegmentUse, Step, StepBytes};
+use postroad_engine::{SNAPSHOT_PIECE, SegmentUse, Snapshot, Step, StepBytes};
 use postroad_journal::{
     AppendError, Appended, Batch, Checkpoint, FreeError, Journal, Label, Location, LogId, Lsn, SegmentInfo,
     SegmentNumber, Space,
@@ -30,7 +30,7 @@ pub(crate) const KIND_ENTRY: u8 = 6;
 
 /// Bytes at most that the journal needs for a frame beside its payload.
 const AROUND_FRAME: u64 = 128;
-/// On a full disk: bytes that a checkpoint may take besides twice those of the last one.
+/// On a full disk: bytes that compaction leaves for a checkpoint besides twice those of the last one, or a quarter of the room.
 const ROOM_WHEN_FULL: u64 = 64 * 1024;
 /// An orderly end makes a checkpoint where a start would have to read this part of what is otherwise read at most.
 const LAST: u64 = 16;
@@ -57,15 +57,21 @@ pub(crate) struct Log {
     /// The same when the last checkpoint began, for a checkpoint that is given up.
     before_checkpoint: u64,
     /// A checkpoint is due after so many.
-    checkpoint_every: u64,
+    pub(crate) checkpoint_every: u64,
     /// Bytes of the last checkpoint.
     checkpoint_bytes: u64,
     /// Segments with messages when that was measured. The state shrinks with them.
     measured_in: usize,
+    /// It did not fit into the room that the full disk has left.
+    is_too_large: bool,
     /// Segments that it filled.
     checkpoint_segments: u64,
     /// The first frame of the checkpoint that is being appended.
     checkpoint: Option<Appended>,
+    /// Its pieces behind the one that waits, and the bytes of them that one call appends.
+    pieces: Option<(Snapshot, u64)>,
+    /// The last call has appended so many, and left the rest to the next.
+    is_pausing: bool,
     /// A checkpoint is appended and not yet declared complete by the journal.
     completing: bool,
     /// Segments in which messages lay that were held when the last checkpoint began: it says where.
@@ -140,8 +146,11 @@ impl Log {
             checkpoint_every,
             checkpoint_bytes: 0,
             measured_in: 0,
+            is_too_large: false,
             checkpoint_segments: 0,
             checkpoint: None,
+            pieces: None,
+            is_pausing: false,
             completing: false,
             needed: BTreeSet::new(),
             safety: Safety::Safe,
@@ -166,8 +175,10 @@ impl Log {
         let lengths =
             self.waiting.range(waited..).filter_map(Pending::frame).map(|(_, payload)| payload.len());
         self.journal.reserve(lengths.filter(|length| (*length as u64) < large));
-        let mut last = None;
-        while let Some(pending) = self.waiting.front_mut() {
+        let (mut last, mut of_checkpoint) = (None, 0);
+        self.is_pausing = false;
+        self.is_too_large = self.is_too_large && self.is_full();
+        while let Some(pending) = self.waiting.front_mut().filter(|_| !self.is_pausing) {
             let Some((kind, payload)) = pending.frame() else {
                 self.note();
                 continue;
@@ -195,7 +206,11 @@ impl Log {
                     last = Some((appended.lsn, step.step));
                     placed(step, place_of(&appended.location));
                 }
-                Some(Pending::Checkpoint { .. }) => drop(self.checkpoint.get_or_insert(appended)),
+                Some(Pending::Checkpoint { .. }) => {
+                    self.checkpoint.get_or_insert(appended);
+                    of_checkpoint += bytes;
+                    self.take_next_piece(of_checkpoint);
+                }
                 Some(Pending::Followed(step)) => {
                     self.since_checkpoint += bytes;
                     self.group.came(step, place_of(&appended.location));
@@ -207,6 +222,23 @@ impl Log {
         }
         self.on_the_way.extend(last);
         Ok(())
+    }
+
+    /// Puts the next piece of the checkpoint before all that waits, behind so many bytes that this call has appended of it.
+    fn take_next_piece(&mut self, appended: u64) {
+        let Some((snapshot, at_once)) = &mut self.pieces else { return };
+        match snapshot.next() {
+            Some(payload) => {
+                self.waiting.push_front(Pending::Checkpoint { payload, kind: KIND_CHECKPOINT });
+                self.is_pausing = appended >= *at_once;
+            }
+            None => self.pieces = None,
+        }
+    }
+
+    /// Whether more of a checkpoint is to be appended at once, by the next call of [`Self::append`].
+    pub(crate) const fn is_pausing(&self) -> bool {
+        self.is_pausing
     }
 
     /// All before the first one that waits is appended: notes what that means.
@@ -282,9 +314,9 @@ impl Log {
         if self.completing || !self.waiting.is_empty() || self.since_checkpoint == 0 {
             return false;
         }
-        if let Space::Full { left } = self.journal.space() {
-            // Room is made as soon as that is possible without filling up what is left.
-            return left > self.room_for_checkpoint(used.len()) && self.has_empty_segment(used);
+        if self.is_full() {
+            // A checkpoint may take all the room that is left: it frees more than that.
+            return (!self.is_too_large || self.has_shrunk(used.len())) && self.has_empty_segment(used);
         }
         let gain = self.gain(used.len());
         let often = self.checkpoint_bytes.saturating_mul(8);
@@ -294,11 +326,15 @@ impl Log {
         self.since_checkpoint >= self.checkpoint_every.max(often) || gain >= soon.min(late)
     }
 
-    /// On a full disk: the bytes that must be left for a checkpoint to be tried.
-    const fn room_for_checkpoint(&self, used: usize) -> u64 {
-        let has_shrunk = used < self.measured_in && used <= self.measured_in / 2;
-        let expected = if has_shrunk { 0 } else { self.checkpoint_bytes };
-        expected.saturating_mul(2).saturating_add(ROOM_WHEN_FULL)
+    /// Whether the state may be much smaller than the last checkpoint: half of the segments that had messages then are empty.
+    const fn has_shrunk(&self, used: usize) -> bool {
+        used < self.measured_in && used <= self.measured_in / 2
+    }
+
+    /// On a full disk: the bytes of those `left` that compaction leaves for a checkpoint.
+    fn room_for_checkpoint(&self, used: usize, left: u64) -> u64 {
+        let expected = if self.has_shrunk(used) { 0 } else { self.checkpoint_bytes };
+        expected.saturating_mul(2).saturating_add(ROOM_WHEN_FULL.min(left / 4))
     }
 
     /// Whether a checkpoint in the segment that is being filled would free another one.
@@ -315,7 +351,7 @@ impl Log {
         if self.completing || !self.is_idle() || self.has_empty_segment(used) {
             return None;
         }
-        let room = left.saturating_sub(self.room_for_checkpoint(used.len())) / 2;
+        let room = left.saturating_sub(self.room_for_checkpoint(used.len(), left)) / 2;
         let mut segments = self.journal.segments();
         segments.pop();
         let costs = segments.iter().filter_map(|segment| {
@@ -343,7 +379,8 @@ impl Log {
         let gave_up = self.waiting.len() < before;
         if gave_up {
             self.completing = false;
-            self.checkpoint = None;
+            (self.checkpoint, self.pieces) = (None, None);
+            (self.is_pausing, self.is_too_large) = (false, true);
             self.since_checkpoint += std::mem::take(&mut self.before_checkpoint);
         }
         gave_up
@@ -364,35 +401,36 @@ impl Log {
         unused.saturating_sub(self.checkpoint_segments).saturating_mul(size)
     }
 
-    /// Whether a checkpoint fits into what room there is on a full disk. Its size is noted, so that it is not tried again and
-    /// again, until half of the `used` segments are empty.
-    pub(crate) fn has_room_for(&mut self, pieces: &[Vec<u8>], used: usize) -> bool {
-        self.measured_in = used;
-        let Some(room) = self.journal.room() else { return true };
-        self.checkpoint_bytes = pieces.iter().map(|piece| piece.len() as u64).sum();
-        self.checkpoint_bytes + pieces.len() as u64 * AROUND_FRAME < room
+    /// Whether a checkpoint and the frames behind it fit into what room there is on a full disk. One that does not is not tried
+    /// again until half of the `used` segments are empty, or the disk has room.
+    pub(crate) fn has_room_for(&mut self, snapshot: &Snapshot, behind: &[Pending], used: usize) -> bool {
+        (self.checkpoint_bytes, self.measured_in) = (snapshot.bytes(), used);
+        let pieces = snapshot.bytes().div_ceil(SNAPSHOT_PIECE as u64);
+        let frames = behind.iter().filter_map(Pending::frame);
+        let behind: u64 = frames.map(|(_, payload)| payload.len() as u64 + AROUND_FRAME).sum();
+        let bytes = snapshot.bytes() + pieces * AROUND_FRAME + behind;
+        self.is_too_large = self.journal.room().is_some_and(|room| bytes >= room);
+        !self.is_too_large
     }
 
-    /// Appends a checkpoint: pieces that rebuild the state as it is after every step appended so far, what a member of a cluster
-    /// writes behind them, and the segments in which its messages lie.
+    /// Appends a checkpoint: the state as it is after every step appended so far, what a member of a cluster writes behind it, and
+    /// the segments in which its messages lie. This and each call of [`Self::append`] take `at_once` bytes of it, and later steps wait.
     ///
     /// # Errors
     /// As [`Self::append`].
     pub(crate) fn append_checkpoint(
         &mut self,
-        pieces: Vec<Vec<u8>>,
+        mut snapshot: Snapshot,
         behind: Vec<Pending>,
         needed: BTreeSet<u64>,
+        at_once: u64,
     ) -> Result<(), DurableError> {
-        let count = pieces.len();
-        self.checkpoint_bytes = pieces.iter().map(|piece| piece.len() as u64).sum();
         self.needed = needed;
-        let pending = pieces.into_iter().enumerate().map(|(at, payload)| {
-            let kind = if at == 0 { KIND_CHECKPOINT_BEGIN } else { KIND_CHECKPOINT };
-            Pending::Checkpoint { payload, kind }
-        });
-        self.waiting.extend(pending.chain(behind).chain([Pending::CheckpointEnd]));
-        self.completing = count > 0;
+        let first =
+            snapshot.next().map(|payload| Pending::Checkpoint { payload, kind: KIND_CHECKPOINT_BEGIN });
+        self.completing = first.is_some();
+        self.pieces = Some((snapshot, at_once));
+        self.waiting.extend(first.into_iter().chain(behind).chain([Pending::CheckpointEnd]));
         self.before_checkpoint = std::mem::take(&mut self.since_checkpoint);
         self.append(std::iter::empty(), |_, _| ())
     }

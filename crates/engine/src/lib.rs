@@ -50,6 +50,7 @@ pub use message::bodies::SegmentUse;
 pub use postroad_engine_api::*;
 pub use scheduler::output::{Output, StepBytes};
 pub use state::apply::ReplayError;
+pub use state::draft::Snapshot;
 pub use state::members::Miscount;
 pub use state::references::BrokenReference;
 pub use state::salvage::{Mended, Mending, SalvagedStore};

@@ -62,11 +62,13 @@ pub(crate) struct Leaf<P> {
     /// The same as bytes, unless the hot form was changed.
     cold: Option<Frozen>,
     used: Cell<bool>,
+    /// The checkpoint that is being encoded has the page as it is.
+    is_in_checkpoint: bool,
 }
 
 impl<P> Default for Leaf<P> {
     fn default() -> Self {
-        Self { hot: OnceCell::new(), cold: None, used: Cell::new(false) }
+        Self { hot: OnceCell::new(), cold: None, used: Cell::new(false), is_in_checkpoint: false }
     }
 }
 
@@ -88,6 +90,7 @@ impl<P: Freeze + Default> Leaf<P> {
     /// The page, to change it. `became_hot` is called if it was cold.
     fn change(&mut self, became_hot: impl FnOnce(Option<&Frozen>)) -> &mut P {
         self.used.set(true);
+        self.is_in_checkpoint = false;
         if self.cold.is_some() || self.hot.get().is_none() {
             self.drop_cold(became_hot);
         }
@@ -302,6 +305,19 @@ impl<P: Freeze + Default> Pages<P> {
     pub(crate) fn leaf_mut(&mut self, number: u64) -> Option<&mut Leaf<P>> {
         let at = self.find(number).ok()?;
         Some(&mut self.pages[at].1)
+    }
+
+    /// A new checkpoint has none of the pages.
+    pub(crate) fn begin_checkpoint(&mut self) {
+        self.pages.iter_mut().for_each(|(_, leaf)| leaf.is_in_checkpoint = false);
+    }
+
+    /// The first page from this number on that the checkpoint lacks, or that has changed since. The caller encodes it.
+    pub(crate) fn next_for_checkpoint(&mut self, number: u64) -> Option<(u64, &Leaf<P>)> {
+        let at = self.find(number).unwrap_or_else(|at| at);
+        let (number, leaf) = self.pages.range_mut(at..).find(|(_, leaf)| !leaf.is_in_checkpoint)?;
+        leaf.is_in_checkpoint = true;
+        Some((*number, leaf))
     }
 
     /// Pages that become hot count there from now on.

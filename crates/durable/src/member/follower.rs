@@ -60,6 +60,8 @@ impl Follower {
             && !self.replica.group.is_changing()
         {
             self.checkpoint()?;
+        } else if self.log.waiting() == 0 {
+            self.engine.drop_draft();
         }
         Ok(())
     }
@@ -77,15 +79,14 @@ impl Follower {
     }
 
     fn checkpoint(&mut self) -> Result<(), DurableError> {
-        let at = self.replica.group.applied();
-        let (mut pieces, engine) = (Vec::new(), self.engine.engine());
-        engine.snapshot(&mut |piece| pieces.push(piece.to_vec()));
-        let needed = engine.live_segments().keys().copied().collect();
-        if !self.log.has_room_for(&pieces, self.engine.engine().live_segments().len()) {
+        let Some(snapshot) = self.engine.draft_checkpoint() else { return Ok(()) };
+        let used = self.engine.engine().live_segments();
+        let behind = self.replica.behind_checkpoint(self.replica.group.applied())?;
+        if !self.log.has_room_for(&snapshot, &behind, used.len()) {
             return Ok(());
         }
-        let behind = self.replica.behind_checkpoint(at)?;
-        self.log.append_checkpoint(pieces, behind, needed)
+        // The leader's entries wait behind it, and no client waits for this member's turns.
+        self.log.append_checkpoint(snapshot, behind, used.keys().copied().collect(), u64::MAX)
     }
 
     /// Takes the frames that were appended since the last call, for the disk.

@@ -1,6 +1,7 @@
 //! Tests of the engine over a disk in memory, with the real engine and journal.
 
 mod backups;
+mod checkpoints;
 mod cluster;
 mod effects;
 mod logs;

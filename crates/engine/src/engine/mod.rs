@@ -20,6 +20,7 @@ use crate::scheduler::output::Output;
 use crate::scheduler::{Now, Task, Work};
 use crate::session::SessionManager;
 use crate::state::State;
+use crate::state::draft::Draft;
 use crate::storage::Storage;
 use crate::store::{Kind, unused};
 use crate::topic::mq::command;
@@ -48,6 +49,10 @@ pub struct Engine {
     pub(crate) rules: Rules,
     /// Brokers that are being retired, one after the other.
     pub(crate) retirements: VecDeque<Retiring>,
+    /// The checkpoint that is being encoded.
+    pub(crate) draft: Option<Box<Draft>>,
+    /// See [`Self::checkpoint_work`].
+    pub(crate) checkpoint_work: u64,
 }
 
 impl Engine {
@@ -66,6 +71,8 @@ impl Engine {
             transactions: Transactions::default(),
             rules: Rules::default(),
             retirements: VecDeque::new(),
+            draft: None,
+            checkpoint_work: 0,
         }
     }
 

@@ -15,11 +15,19 @@ use std::collections::BTreeSet;
 use std::ops::Bound;
 use std::sync::Arc;
 
-pub(super) fn count(broker: &Broker, request: CountRequest) -> Response {
+pub(super) fn count(broker: &mut Broker, request: CountRequest) -> Response {
     Response::Counted(match request {
         CountRequest::Stores { kind, after, limit } => {
             Counts::Stores(count_stores(broker, kind, after.as_deref(), limit))
         }
+        CountRequest::GoneStores => {
+            let kind = |is_queue| if is_queue { StoreKind::Queue } else { StoreKind::Channel };
+            let gone = broker.storage.state.stores.changes.begin_counts();
+            Counts::Gone(
+                gone.map(|gone| gone.into_iter().map(|(is_queue, name)| (kind(is_queue), name)).collect()),
+            )
+        }
+        CountRequest::ChangedStores { limit } => Counts::Stores(count_changed_stores(broker, limit)),
         CountRequest::Stranded(names) => {
             let looks = super::views::STRANDED_LOOKS / names.len().max(1);
             let queues = names.iter().map(|name| broker.storage.state.queues.get(name));
@@ -38,6 +46,23 @@ fn count_stores(broker: &Broker, kind: StoreKind, after: Option<&str>, limit: us
     let stores = names.range::<str, _>((from, Bound::Unbounded));
     let stores = stores.filter_map(|(_, &key)| broker.storage.state.stores.peek(key));
     stores.filter(|store| !manage::is_temporary(store)).take(limit).map(|s| count_store(broker, &s)).collect()
+}
+
+fn count_changed_stores(broker: &mut Broker, limit: usize) -> Vec<StoreCount> {
+    let mut counts = Vec::new();
+    while counts.len() < limit
+        && let Some(key) = broker.storage.state.stores.changes.next_for_counts()
+    {
+        let state = &broker.storage.state;
+        let is_listed = |store: &Store| {
+            let names = if store.is_queue() { &state.queues } else { &state.channels };
+            !manage::is_temporary(store) && names.get(&store.name) == Some(&key)
+        };
+        counts.extend(
+            state.stores.peek(key).filter(|store| is_listed(store)).map(|store| count_store(broker, &store)),
+        );
+    }
+    counts
 }
 
 fn count_store(broker: &Broker, store: &Store) -> StoreCount {

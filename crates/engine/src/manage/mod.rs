@@ -71,13 +71,7 @@ impl Engine {
             in_doubt: xa::count_in_doubt(self),
             mqtt_dropped_total: self.state().sessions.dropped.get(),
             named_objects: self.state().objects.len(),
-            events: self
-                .state()
-                .stores
-                .awake()
-                .filter(|store| !store.deleted)
-                .map(|store| store.log.len())
-                .sum(),
+            events: self.state().stores.events(),
             messages: self.state().bodies.len(),
             message_bytes: self.state().bodies.bytes(),
             message_memory: self.state().bodies.resident(),
@@ -299,7 +293,7 @@ fn serve_console(
         ConsoleRequest::Publications { filter, from } => publications::search(engine, filter, from)?,
         ConsoleRequest::Deleted(request) => deleted::answer(engine, request)?,
         ConsoleRequest::Transactions(request) => xa::answer(engine, request)?,
-        ConsoleRequest::Count(request) => counts::count(&engine.broker, request),
+        ConsoleRequest::Count(request) => counts::count(&mut engine.broker, request),
         ConsoleRequest::CloseClient { number, by } => counts::close_client(&mut engine.broker, number, &by)?,
         ConsoleRequest::AskBroker { broker, text } => {
             return Ok(admin::ask_broker(engine.storage(), reply, broker, text));

@@ -158,7 +158,8 @@ pub(super) fn links_serving(here: &State, queue: StoreKey) -> Vec<String> {
 /// The transmission queues with messages that no link serves (RES-11), and those in which messages wait for a way.
 pub(super) fn unserved_queues(state: &State) -> Vec<String> {
     let has_no_way = |store: &Store| store.name.starts_with(WAY_QUEUE) || is_unserved(state, store);
-    let queues = state.stores.awake().filter(|store| !store.log.is_empty() && has_no_way(store));
+    let queues = state.transmission_queues.iter().filter_map(|key| state.stores.if_awake(*key));
+    let queues = queues.filter(|store| !store.log.is_empty() && has_no_way(store));
     queues.map(|store| store.name.to_string()).collect()
 }
 

@@ -602,6 +602,7 @@ impl State {
         self.definitions_changed += u64::from(!store.is_queue() && !store.in_memory);
         self.count_dead_event_store(store.dead_event_store(), true);
         self.triggers.track(store.key, store.queue().map(|queue| &queue.settings));
+        self.transmission_queues.extend(store.is_transmission().then_some(store.key));
         self.stores.insert(store);
     }
 
@@ -639,6 +640,7 @@ impl State {
         self.count_dead_event_store(new.as_deref(), true);
         let store = &self.stores[key];
         self.triggers.track(key, store.queue().filter(|_| !store.deleted).map(|queue| &queue.settings));
+        self.transmission_queues.extend(store.is_transmission().then_some(key));
         if rebuild {
             self.rebuild_indexes(key);
         }
@@ -663,6 +665,7 @@ impl State {
         let des = store.dead_event_store().map(str::to_owned);
         let names = if is_queue { &mut self.queues } else { &mut self.channels };
         names.remove(&name);
+        self.stores.changes.note_gone(is_queue, &name);
         self.note_name(!is_queue, &name);
         self.definitions_changed += u64::from(!is_queue);
         self.count_dead_event_store(des.as_deref(), false);
@@ -677,6 +680,7 @@ impl State {
     fn drop_store(&mut self, key: StoreKey) {
         self.free_name(key);
         self.unused.note_use(key);
+        self.transmission_queues.remove(&key);
         self.jobs.retain(|_, job| job.store() != Some(key));
         let Some(store) = self.stores.take(key) else { return };
         self.value_indexes.get_mut().remove_store(key);

@@ -2,6 +2,7 @@
 
 use crate::engine::Engine;
 use crate::state::State;
+use crate::state::draft::Snapshot;
 use postroad_model::id::StoreKey;
 use postroad_model::refusal::{Code, Refusal};
 use postroad_record::Record;
@@ -40,9 +41,10 @@ impl Engine {
         }
     }
 
-    /// Tells members that follow how many events each store has, if they can read that. A step of its own.
-    pub fn tell_counts(&mut self) {
-        let counts = Record::Counted { stores: self.state().counts() };
+    /// Tells members that follow how many events each store has, if they can read that. The snapshot must be of this moment. A
+    /// step of its own.
+    pub fn tell_counts(&mut self, snapshot: &Snapshot) {
+        let counts = Record::Counted { stores: snapshot.counts() };
         if counts.level() <= self.level() {
             self.storage().record(counts, true);
             self.storage().work.commit();

@@ -4,6 +4,7 @@
 pub(crate) mod apply;
 pub(crate) mod apply_events;
 mod compatibility;
+pub(crate) mod draft;
 pub(crate) mod inherit;
 pub(crate) mod lifecycle;
 pub(crate) mod members;
@@ -62,6 +63,8 @@ pub(crate) struct State {
     pub(crate) free_stores: Vec<StoreKey>,
     pub(crate) queues: BTreeMap<Arc<str>, StoreKey>,
     pub(crate) channels: BTreeMap<Arc<str>, StoreKey>,
+    /// The stores that are or were transmission queues.
+    pub(crate) transmission_queues: BTreeSet<StoreKey>,
     /// While a connection watches: the names that came or went in this turn, each with whether it is that of a channel.
     pub(crate) changed_names: Option<BTreeSet<(bool, Arc<str>)>>,
     /// Queues that first use made, and that nobody has used lately.
@@ -154,6 +157,7 @@ impl State {
             free_stores: Vec::new(),
             queues: BTreeMap::new(),
             channels: BTreeMap::new(),
+            transmission_queues: BTreeSet::new(),
             changed_names: None,
             unused: Unused::default(),
             bodies: Bodies::default(),

@@ -26,7 +26,7 @@ pub const PIECE: usize = 1 << 16;
 
 /// How the position of a named object is written.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Form {
+pub(super) enum Form {
     /// As it is.
     Plain,
     /// Alike for all positions that owe the same events on disk.
@@ -79,7 +79,7 @@ impl Engine {
 
 impl State {
     /// The records with which a checkpoint begins.
-    fn visit_broker(&self, visit: &mut dyn FnMut(Record)) {
+    pub(super) fn visit_broker(&self, visit: &mut dyn FnMut(Record)) {
         if self.level > 0 {
             visit(Record::Level { level: self.level });
         }
@@ -107,16 +107,29 @@ impl State {
             let deleted = self.stores.awake().filter(|store| store.deleted).map(Peek::Awake);
             deleted.chain(self.all_stores().filter(|store| !store.deleted)).filter(|store| !store.in_memory)
         };
-        for store in stores() {
-            let store = &*store;
-            visit_store(store, visit);
-            if store.deleted {
-                self.visit_jobs(|job| job.store() == Some(store.key), visit);
-            }
-            if has_durable_memory(store) && !deleted::is_gone(self, store) {
-                visit_memory(store, self.now.wall, visit);
-            }
+        stores().for_each(|store| self.visit_definition(&store, visit));
+        self.visit_readers(visit);
+        match form {
+            Form::Plain => self.bodies.checkpoint(visit),
+            Form::Canonical => self.visit_bodies(read, visit),
         }
+        stores().for_each(|store| self.visit_contents(&store, form, visit));
+        self.visit_positions(form, read, visit);
+    }
+
+    /// A store without its events.
+    pub(super) fn visit_definition(&self, store: &Store, visit: &mut dyn FnMut(Record)) {
+        visit_store(store, visit);
+        if store.deleted {
+            self.visit_jobs(|job| job.store() == Some(store.key), visit);
+        }
+        if has_durable_memory(store) && !deleted::is_gone(self, store) {
+            visit_memory(store, self.now.wall, visit);
+        }
+    }
+
+    /// Named objects, sessions, joins, and all else that follows the stores and precedes their events.
+    pub(super) fn visit_readers(&self, visit: &mut dyn FnMut(Record)) {
         for object in self.objects.values().filter(|object| object.settings.persistent) {
             visit(object_created(object));
         }
@@ -143,20 +156,21 @@ impl State {
             )
         };
         self.visit_jobs(|job| !deletes(job), visit);
+    }
+
+    /// The events of a store, and all that belongs to them.
+    pub(super) fn visit_contents(&self, store: &Store, form: Form, visit: &mut dyn FnMut(Record)) {
         match form {
-            Form::Plain => self.bodies.checkpoint(visit),
-            Form::Canonical => self.visit_bodies(read, visit),
+            Form::Plain => visit_event_pages(store, visit),
+            Form::Canonical => visit_each_event(store, visit),
         }
-        for store in stores() {
-            let store = &*store;
-            match form {
-                Form::Plain => visit_event_pages(store, visit),
-                Form::Canonical => visit_each_event(store, visit),
-            }
-            visit_schedule(store, visit);
-            visit_beside_events(store, visit);
-            self.visit_reoffers(store, visit);
-        }
+        visit_schedule(store, visit);
+        visit_beside_events(store, visit);
+        self.visit_reoffers(store, visit);
+    }
+
+    /// The records with which a checkpoint ends: how far flows, named objects and prepared transactions have come.
+    pub(super) fn visit_positions(&self, form: Form, read: Read<'_>, visit: &mut dyn FnMut(Record)) {
         self.visit_flows(visit);
         for object in self.objects.values().filter(|object| object.settings.persistent) {
             self.visit_object(object, form, read, visit);
@@ -322,7 +336,7 @@ impl State {
 }
 
 /// Gives the bytes of a message that is not in memory.
-type Read<'a> = &'a mut dyn FnMut(&Wanted) -> Option<Bytes>;
+pub(super) type Read<'a> = &'a mut dyn FnMut(&Wanted) -> Option<Bytes>;
 
 /// Visits the definition of a store.
 fn visit_store(store: &Store, visit: &mut dyn FnMut(Record)) {

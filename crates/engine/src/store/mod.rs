@@ -2,6 +2,7 @@
 //! The event log and the indexes come from the crate `postroad_store`. This folder adds the rules that need settings or records.
 
 pub(crate) mod capacity;
+mod changes;
 pub(crate) mod dead_letter;
 pub(crate) mod index_memory;
 pub(crate) mod job;
@@ -136,6 +137,8 @@ pub(crate) struct Store {
     pub sent_before_start: EventId,
     /// The latest step that an event of this store waits for: later events wait behind it.
     pub last_after: Step,
+    /// The epoch in which a change was last noted (`changes`).
+    noted_in: u64,
     /// Events that left the readable store while a join still needs them (FWD-2).
     pub spool: BTreeMap<EventId, Entry>,
     /// Bytes of the messages of the spool and of the arrivals.
@@ -243,6 +246,7 @@ impl Store {
             marked: SentMarks::default(),
             sent_before_start: 0,
             last_after: Step(0),
+            noted_in: 0,
             spool: BTreeMap::new(),
             held_bytes: 0,
             arrivals: VecDeque::new(),

@@ -126,6 +126,8 @@ fn is_unused(store: &Store) -> bool {
         sent_before_start: _, last_after: _, next_arrival: _, counters: _,
         // These only describe events, and there are none.
         weight: _, promised_bytes: _, senders: _, copies: _, lifetimes: _,
+        // Its next change is noted anew.
+        noted_in: _,
     } = store;
     let is_empty = log.is_empty() && *bytes == 0 && *promised == 0 && schedule.is_new() && expired.is_none()
         && stuck_expired.is_empty() && came_from.is_empty() && spool.is_empty() && *held_bytes == 0 && arrivals.is_empty();

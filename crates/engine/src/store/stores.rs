@@ -8,6 +8,7 @@
 use crate::collections::interner::Alike;
 use crate::collections::table::missing;
 use crate::store::Store;
+use crate::store::changes::Changes;
 use crate::store::resting::Resting;
 use postroad_model::id::{EventId, ObjectKey, StoreKey, StoreUid};
 use postroad_record::{MadeBy, StoreDefinition};
@@ -48,6 +49,7 @@ pub(crate) struct Stores {
     end: u32,
     /// The growth of their indexes.
     pub(crate) growth: Growth,
+    pub(crate) changes: Changes,
 }
 
 /// Each store is in `awake` or in `resting`.
@@ -109,7 +111,8 @@ impl Stores {
     #[must_use]
     #[inline]
     pub(crate) fn get_mut(&mut self, key: StoreKey) -> Option<&mut Store> {
-        if self.listed.get(key.0 as usize).is_some_and(|place| place.get().is_some()) {
+        let store = self.listed.get(key.0 as usize).and_then(OnceCell::get);
+        if store.is_some_and(|store| store.noted_in == self.changes.epoch) {
             return self.listed[key.0 as usize].get_mut().map(Box::as_mut);
         }
         self.wake_mut(key)
@@ -134,6 +137,15 @@ impl Stores {
     #[inline(never)]
     fn wake_mut(&mut self, key: StoreKey) -> Option<&mut Store> {
         self.wake(key)?;
+        self.changes.note(key);
+        let epoch = self.changes.epoch;
+        let store = self.unnoted(key)?;
+        store.noted_in = epoch;
+        Some(store)
+    }
+
+    /// A store that is awake, for a change that neither a checkpoint nor statistics show.
+    fn unnoted(&mut self, key: StoreKey) -> Option<&mut Store> {
         self.place_mut(key)?.get_mut().map(Box::as_mut)
     }
 
@@ -171,6 +183,7 @@ impl Stores {
         self.end = self.end.max(key.0.saturating_add(1));
         self.of_first_use += usize::from(store.made_by == MadeBy::FirstUse);
         self.identities.insert(store.uid, key);
+        self.changes.note(key);
         self.lists.get_mut().resting.remove(&key);
         self.lists.get_mut().note_awake(&store);
         if at >= LOOKED_UP_FROM {
@@ -188,6 +201,7 @@ impl Stores {
         self.get(key)?;
         let taken = self.place_mut(key)?.take()?;
         self.others.remove(&key);
+        self.changes.note(key);
         self.lists.get_mut().awake.remove(&key);
         self.of_first_use -= usize::from(taken.made_by == MadeBy::FirstUse);
         self.identities.remove(&taken.uid);
@@ -240,6 +254,13 @@ impl Stores {
         self.keys(Lists::first_awake).filter_map(|key| self.if_awake(key))
     }
 
+    /// The events of all stores that are not deleted. Statistics ask often, so it searches no list for each store.
+    pub(crate) fn events(&self) -> u64 {
+        let lists = self.lists.borrow();
+        let stores = lists.awake.keys().filter_map(|key| self.if_awake(*key));
+        stores.filter(|store| !store.deleted).map(|store| store.log.len()).sum()
+    }
+
     /// The stores that are awake, from this number on.
     pub(crate) fn awake_from(&self, key: StoreKey) -> impl Iterator<Item = &Store> {
         let from = move |key| self.lists.borrow().first_awake(StoreKey(key));
@@ -252,10 +273,10 @@ impl Stores {
         self.lists.borrow().first(key)
     }
 
-    /// Changes the stores that are awake.
+    /// Tidies the stores that are awake: neither a checkpoint nor statistics learn of it.
     pub(crate) fn change_awake(&mut self, mut change: impl FnMut(&mut Store)) {
         for key in self.keys(Lists::first_awake).collect::<Vec<_>>() {
-            change(&mut self[key]);
+            self.unnoted(key).into_iter().for_each(&mut change);
         }
     }
 
@@ -267,10 +288,10 @@ impl Stores {
         }
     }
 
-    /// The first store that is awake and has this number or a higher one, to change it.
+    /// The first store that is awake and has this number or a higher one, to cool its pages.
     pub(crate) fn first_from(&mut self, key: StoreKey) -> Option<&mut Store> {
         let key = self.lists.get_mut().first_awake(key)?;
-        self.get_mut(key)
+        self.unnoted(key)
     }
 
     /// The number for a store that is no reuse of one.

@@ -149,7 +149,7 @@ impl Visible {
             }),
             R::Transactions { items } => items.retain(|it| it.destinations.iter().all(|to| self.address(to))),
             R::Counted(Counts::Stores(items)) => items.retain(|it| self.store(it.kind, &it.name)),
-            R::Counted(Counts::Clients(_) | Counts::Stranded(_)) => {
+            R::Counted(Counts::Clients(_) | Counts::Stranded(_) | Counts::Gone(_)) => {
                 return refuse_unless(false, "statistics");
             }
             R::PoliciesConfigured(_) | R::Compared(_) | R::Exported { .. } => {

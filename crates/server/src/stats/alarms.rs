@@ -1,7 +1,9 @@
-//! Alarms: what lasts and needs somebody. Each is found anew in every round, from the table alone.
+//! Alarms: what lasts and needs somebody. Each is found anew from the table alone: that of a store when the store was
+//! counted, any other in every round.
 
 use super::headline::grouped;
-use super::table::{ClientLine, JoinLine, LinkLine, StoreLine, Table};
+use super::store_lines::StoreLine;
+use super::table::{ClientLine, JoinLine, LinkLine, Table};
 use crate::auth::certificates::Health;
 use postroad_api::{Alarm, LinkState, Severity, StoreKind};
 use postroad_model::id::WallMs;
@@ -47,7 +49,7 @@ const MEMORY_PERCENT: u64 = 80;
 /// Milliseconds before its expiry from which a certificate is an alarm.
 const EXPIRES_SOON: u64 = 14 * 24 * 3_600_000;
 
-/// Everything that is the matter now.
+/// Everything that is the matter now, but for what [`of_store`] finds.
 pub(super) fn find(table: &Table) -> Vec<Alarm> {
     let mut alarms = Vec::new();
     if table.status().is_some_and(|status| status.disk_full) {
@@ -80,7 +82,6 @@ pub(super) fn find(table: &Table) -> Vec<Alarm> {
     alarms.extend(table.joins().filter_map(|join| waits(join, now)));
     alarms.extend(table.status().and_then(|status| in_doubt(status.in_doubt, now)));
     alarms.extend(table.clients().filter_map(|client| stuck(client, now)));
-    alarms.extend(table.stores().filter_map(|store| of_store(table, store, now)));
     alarms
 }
 
@@ -395,7 +396,7 @@ fn stuck(client: &ClientLine, now: WallMs) -> Option<Alarm> {
     })
 }
 
-fn of_store(table: &Table, store: &StoreLine, now: WallMs) -> Option<Alarm> {
+pub(super) fn of_store(table: &Table, store: &StoreLine, now: WallMs) -> Option<Alarm> {
     let count = &store.count;
     let name = count.name.to_string();
     let noun = if count.kind == StoreKind::Queue { "queue" } else { "channel" };

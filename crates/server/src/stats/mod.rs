@@ -4,7 +4,7 @@
 //! This module knows the latest counters, rates over ten seconds, two minutes of samples, a day of means, alarms and recent events.
 //! It must never know settings or the content of messages.
 //!
-//! `series` makes rates of counters; `table` keeps a line for each thing; `alarms` finds what needs somebody; `headline` says it
+//! `series` makes rates of counters; `table` keeps a line for each thing, `store_lines` those of queues and channels; `alarms` finds what needs somebody; `headline` says it
 //! in one sentence. `details` are figures that only metrics need; `notices` saves and sends what happened.
 
 mod alarms;
@@ -15,6 +15,7 @@ mod headline;
 mod machine;
 mod notices;
 mod series;
+mod store_lines;
 mod table;
 
 pub(crate) use alarms::{CODES, age};
@@ -23,7 +24,8 @@ pub(crate) use details::Details;
 pub(crate) use headline::{Situation, headline};
 pub(crate) use machine::{Machine, memory_limit, resident};
 pub(crate) use notices::{Notices, append_lines, json_message};
-pub(crate) use table::{ClientLine, LinkLine, StoreLine, Table};
+pub(crate) use store_lines::StoreLine;
+pub(crate) use table::{ClientLine, LinkLine, Table};
 
 use crate::auth::certificates::Certificates;
 use crate::clock::Clock;
@@ -36,12 +38,15 @@ use postroad_model::id::WallMs;
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
+use store_lines::{StoreName, StoreRound};
 use tokio::sync::watch;
 
 /// The time between two looks at the engine's counters.
 pub(crate) const PERIOD: Duration = Duration::from_secs(2);
 /// Things that the engine is asked for at a time, so that no look holds it up.
 const AT_ONCE: usize = 500;
+/// Stores that a round counts whether they have changed or not, each in its turn. Their alarms and history move with the time.
+const IN_TURN: usize = 1_000;
 
 /// The table, shared by all who read it.
 #[derive(Clone, Debug, Default)]
@@ -62,7 +67,7 @@ pub(crate) struct Round {
     /// In wall-clock milliseconds.
     pub(crate) at: WallMs,
     pub(crate) status: StatusView,
-    pub(crate) stores: Vec<StoreCount>,
+    stores: StoreRound,
     pub(crate) joins: Vec<JoinView>,
     pub(crate) links: Vec<DefinitionView>,
     pub(crate) bridges: Vec<DefinitionView>,
@@ -146,8 +151,8 @@ pub(crate) async fn look(
     at: WallMs,
 ) -> Result<Round, AdminError> {
     let status = admin.ask(ask::status()).await?;
-    let mut stores = stores(admin, StoreKind::Queue).await?;
-    stores.extend(self::stores(admin, StoreKind::Channel).await?);
+    let after = statistics.table().next_stores_after();
+    let stores = store_round(admin, after).await?;
     take_clients(admin, statistics, at).await?;
     let joins = admin.ask(ask::list_joins(None)).await?;
     let links = admin.ask(ask::list_definitions(Noun::Link, None, usize::MAX)).await?;
@@ -156,17 +161,56 @@ pub(crate) async fn look(
     Ok(Round { at, status, stores, joins, links, bridges })
 }
 
-pub(crate) async fn stores(admin: &AdminHandle, kind: StoreKind) -> Result<Vec<StoreCount>, AdminError> {
-    let mut all: Vec<StoreCount> = Vec::new();
+/// The stores that have changed, and those behind `after` whose turn it is. All stores, if the engine can't say which have changed.
+async fn store_round(admin: &AdminHandle, after: Option<StoreName>) -> Result<StoreRound, AdminError> {
+    let (gone, after, most) = match admin.ask(ask::gone_stores()).await? {
+        Some(gone) => (gone, after, IN_TURN),
+        None => (Vec::new(), None, usize::MAX),
+    };
+    let mut changed = Vec::new();
     loop {
-        let after = all.last().map(|store| Arc::clone(&store.name));
-        let mut page = admin.ask(ask::count_stores(kind, after, AT_ONCE)).await?;
+        let page = admin.ask(ask::count_changed_stores(AT_ONCE)).await?;
         let is_last = page.len() < AT_ONCE;
-        all.append(&mut page);
+        changed.extend(page);
         if is_last {
-            return Ok(all);
+            break;
         }
     }
+    let mut in_turn = Vec::new();
+    match after.clone() {
+        Some((true, name)) => list(admin, StoreKind::Queue, Some(name), most, &mut in_turn).await?,
+        channel => {
+            list(admin, StoreKind::Channel, channel.map(|(_, name)| name), most, &mut in_turn).await?;
+            list(admin, StoreKind::Queue, None, most, &mut in_turn).await?;
+        }
+    }
+    Ok(StoreRound { gone, changed, after, is_last: in_turn.len() < most, in_turn })
+}
+
+pub(crate) async fn stores(admin: &AdminHandle, kind: StoreKind) -> Result<Vec<StoreCount>, AdminError> {
+    let mut all = Vec::new();
+    list(admin, kind, None, usize::MAX, &mut all).await?;
+    Ok(all)
+}
+
+/// Adds the stores of a kind whose names follow `after`, until `all` has `most`.
+async fn list(
+    admin: &AdminHandle,
+    kind: StoreKind,
+    mut after: Option<Arc<str>>,
+    most: usize,
+    all: &mut Vec<StoreCount>,
+) -> Result<(), AdminError> {
+    while all.len() < most {
+        let limit = AT_ONCE.min(most - all.len());
+        let page = admin.ask(ask::count_stores(kind, after, limit)).await?;
+        after = page.get(limit - 1).map(|store| Arc::clone(&store.name));
+        all.extend(page);
+        if after.is_none() {
+            break;
+        }
+    }
+    Ok(())
 }
 
 async fn take_clients(admin: &AdminHandle, statistics: &Statistics, at: WallMs) -> Result<(), AdminError> {

@@ -41,6 +41,17 @@ impl Series {
         }
     }
 
+    /// Whether all samples are 0.
+    pub(super) fn is_silent(&self) -> bool {
+        self.rates.is_empty()
+    }
+
+    /// Adds samples of 0 to a series that is silent.
+    pub(super) fn skip(&mut self, samples: usize) {
+        debug_assert!(self.is_silent(), "a series with samples takes each round");
+        self.zeros = self.zeros.saturating_add(samples).min(SAMPLES);
+    }
+
     fn len(&self) -> usize {
         self.zeros + self.rates.len()
     }

@@ -3,13 +3,15 @@
 use super::alarms;
 use super::day::Day;
 use super::series::Series;
+use super::store_lines::{StoreLine, StoreLines, StoreName};
 use super::{Round, headline};
 use postroad_api::{
     Alarm, ClientCount, EndCount, JoinState, JoinView, LinkState, LinkView, Notice, Severity, StatusView,
-    StoreCount, StoreKind,
+    StoreKind,
 };
 use postroad_model::definition::{Definition, LinkSettings};
 use postroad_model::id::WallMs;
+use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Bound;
 use std::sync::Arc;
@@ -17,16 +19,6 @@ use std::time::Duration;
 
 /// Notices that are kept.
 const NOTICES: usize = 1_000;
-
-/// A channel or queue.
-#[derive(Clone, Debug)]
-pub(crate) struct StoreLine {
-    pub(crate) count: StoreCount,
-    pub(crate) stored: Series,
-    pub(crate) delivered: Series,
-    pub(crate) refused: Series,
-    pub(crate) day: Day<600_000>,
-}
 
 /// A client.
 #[derive(Clone, Debug)]
@@ -128,15 +120,18 @@ pub(crate) struct Table {
     pub(crate) called_as_member: Option<(std::net::IpAddr, WallMs)>,
     at: WallMs,
     status: Option<StatusView>,
-    /// By kind, as whether it is a queue, and name.
-    stores: BTreeMap<(bool, Arc<str>), StoreLine>,
+    stores: StoreLines,
     clients: BTreeMap<u64, Box<ClientLine>>,
     joins: BTreeMap<String, JoinLine>,
     links: BTreeMap<String, LinkLine>,
     pub(crate) bridges: Vec<super::BridgeLine>,
     /// Queues that archive joins fill.
     archives: BTreeSet<String>,
-    alarms: Vec<Alarm>,
+    /// The alarms of stores, and all others.
+    store_alarms: BTreeMap<StoreName, Alarm>,
+    other_alarms: Vec<Alarm>,
+    /// Both, the worst first, if somebody has asked for them in this round.
+    alarms: OnceCell<Vec<Alarm>>,
     notices: VecDeque<Notice>,
     /// Counts the notices, also those that are forgotten.
     pub(super) noted: tokio::sync::watch::Sender<u64>,
@@ -162,7 +157,12 @@ impl Table {
     }
 
     pub(crate) fn stores(&self) -> impl Iterator<Item = &StoreLine> + Clone {
-        self.stores.values()
+        self.stores.all()
+    }
+
+    /// The last store that has had its turn to be counted.
+    pub(super) fn next_stores_after(&self) -> Option<StoreName> {
+        self.stores.turn_after()
     }
 
     pub(crate) fn store(&self, kind: StoreKind, name: &str) -> Option<&StoreLine> {
@@ -191,12 +191,17 @@ impl Table {
 
     /// The alarms, the worst first.
     pub(crate) fn alarms(&self) -> &[Alarm] {
-        &self.alarms
+        self.alarms.get_or_init(|| {
+            let mut all: Vec<Alarm> =
+                self.other_alarms.iter().chain(self.store_alarms.values()).cloned().collect();
+            all.sort_by_key(rank);
+            all
+        })
     }
 
     /// The worst that is the matter.
     pub(crate) fn worst(&self) -> Option<Severity> {
-        headline::worst(self.alarms.iter())
+        headline::worst(self.alarms().iter())
     }
 
     /// The notices, the newest first.
@@ -223,7 +228,7 @@ impl Table {
         self.noted.send_modify(|noted| *noted += 1);
     }
 
-    /// Takes new counters. What is not among them is gone.
+    /// Takes new counters. A join or link that is not among them is gone.
     pub(crate) fn take(&mut self, round: Round) {
         let seconds = self.seconds_until(round.at);
         self.at = round.at;
@@ -231,7 +236,7 @@ impl Table {
         self.status = Some(round.status);
         let archives = round.joins.iter().filter(|join| join.settings.archive);
         self.archives = archives.map(|join| join.settings.destination.clone()).collect();
-        self.take_stores(round.stores, seconds);
+        let counted = self.stores.take(round.stores, self.at, seconds);
         self.take_joins(round.joins, seconds);
         let mut links = BTreeMap::new();
         for definition in round.links {
@@ -245,28 +250,13 @@ impl Table {
         self.links = links;
         self.bridges = super::BridgeLine::next(&self.bridges, round.bridges, self.at);
         self.sum_up();
-        self.find_alarms();
+        self.find_alarms(&counted);
     }
 
     /// The time from the last round to the one at `at`.
     #[allow(clippy::cast_precision_loss)] // some seconds in milliseconds
     fn seconds_until(&self, at: WallMs) -> f32 {
         at.saturating_sub(self.at).clamp(1, 60_000) as f32 / 1_000.0
-    }
-
-    fn take_stores(&mut self, counts: Vec<StoreCount>, seconds: f32) {
-        let mut before = std::mem::take(&mut self.stores);
-        for count in counts {
-            let key = (count.kind == StoreKind::Queue, Arc::clone(&count.name));
-            let known = before.remove(&key).map(|line| (line.stored, line.delivered, line.refused, line.day));
-            let (mut stored, mut delivered, mut refused, mut day) = known.unwrap_or_default();
-            stored.count(count.counters.stored_total, seconds);
-            delivered.count(count.counters.delivered_total, seconds);
-            refused.count(count.counters.refused_total, seconds);
-            #[allow(clippy::cast_precision_loss)] // for people
-            day.take(self.at, [stored.latest(), delivered.latest(), count.depth as f32]);
-            self.stores.insert(key, StoreLine { count, stored, delivered, refused, day });
-        }
     }
 
     /// Takes the clients with numbers behind `after` and up to `up_to`, ascending, for the round at `at`. Others there are gone.
@@ -316,12 +306,15 @@ impl Table {
     /// Adds up the rates of all stores. Sums of counters would fall when a store is deleted.
     fn sum_up(&mut self) {
         // The queue of a join has copies of events that are counted already.
-        let clients =
-            self.stores().filter(|store| !(store.count.transmission && store.count.name.starts_with('$')));
+        let clients = self
+            .stores
+            .busy()
+            .filter(|store| !(store.count.transmission && store.count.name.starts_with('$')));
         let (stored, delivered) = clients.fold((0.0, 0.0), |(stored, delivered), store| {
             (stored + store.stored.latest(), delivered + store.delivered.latest())
         });
-        let waiting: u64 = self.waiting_queues().map(|store| store.count.depth).sum();
+        let archives = self.archives.iter().filter_map(|name| self.store(StoreKind::Queue, name));
+        let waiting = self.stores.queued() - archives.map(StoreLine::queued).sum::<u64>();
         #[allow(clippy::cast_precision_loss)] // for people
         let waiting = waiting as f32;
         self.stored.push(stored);
@@ -330,15 +323,31 @@ impl Table {
         self.day.take(self.at, [stored, delivered, waiting]);
     }
 
-    /// Finds the alarms, and notes which are new and which are over.
-    fn find_alarms(&mut self) {
-        let mut found = alarms::find(self);
-        found.sort_by(|a, b| b.severity.cmp(&a.severity).then(a.since.cmp(&b.since)));
-        let before = std::mem::take(&mut self.alarms);
+    /// Finds the alarms anew, but for those of stores that were neither `counted` nor deleted in this round.
+    fn find_alarms(&mut self, counted: &BTreeSet<StoreName>) {
+        let others = alarms::find(self).into_iter().map(|alarm| (None, alarm));
+        let of_store = |name| Some((Some(name), alarms::of_store(self, self.stores.get(name)?, self.at)?));
+        let mut found: Vec<_> = others.chain(counted.iter().filter_map(of_store)).collect();
+        found.sort_by_key(|(_, alarm)| rank(alarm));
+        let (stores, mut found): (Vec<_>, Vec<_>) = found.into_iter().unzip();
+        let mut before = std::mem::take(&mut self.other_alarms);
+        before.extend(counted.iter().filter_map(|name| self.store_alarms.remove(name)));
+        self.note_alarms(&before, &mut found);
+        for (store, alarm) in stores.into_iter().zip(found) {
+            match store {
+                Some(name) => drop(self.store_alarms.insert(name.clone(), alarm)),
+                None => self.other_alarms.push(alarm),
+            }
+        }
+        self.alarms.take();
+    }
+
+    /// Notes which alarms are new and which are over.
+    fn note_alarms(&mut self, before: &[Alarm], found: &mut [Alarm]) {
         let key = |alarm: &Alarm| (alarm.code.clone(), alarm.noun.clone(), alarm.object.clone());
         let index =
             |list: &[Alarm]| list.iter().map(|alarm| (key(alarm), alarm.since)).collect::<BTreeMap<_, _>>();
-        let (were, are) = (index(&before), index(&found));
+        let (were, are) = (index(before), index(found));
         let time = self.at;
         let notice = |alarm: &Alarm, severity, text| Notice {
             time,
@@ -358,10 +367,14 @@ impl Table {
         for notice in ended.chain(begun).collect::<Vec<_>>() {
             self.note(notice);
         }
-        for alarm in &mut found {
+        for alarm in found {
             // Where the counters don't say since when, the first round that found it does.
             alarm.since = were.get(&key(alarm)).map_or(alarm.since, |&known| alarm.since.min(known));
         }
-        self.alarms = found;
     }
+}
+
+/// The place of an alarm: the worst first, then the oldest.
+const fn rank(alarm: &Alarm) -> (std::cmp::Reverse<Severity>, WallMs) {
+    (std::cmp::Reverse(alarm.severity), alarm.since)
 }

@@ -111,26 +111,27 @@ impl Bodies {
     /// Emits the records of a checkpoint: the places of all written bodies. A body that has no place yet is emitted whole.
     pub fn checkpoint(&self, emit: &mut dyn FnMut(Record)) {
         debug_assert!(self.are_accounts_exact(), "the cache has miscounted");
-        for leaf in self.leaves() {
-            if let Some(frozen) = leaf.if_cold() {
-                emit(Record::BodyPage { page: Bytes::copy_from_slice(&frozen.bytes[..frozen.durable]) });
-                continue;
-            }
-            leaf.peek(|page| {
-                let stored = page.stored();
-                if !stored.is_empty() {
-                    let mut bytes = Vec::new();
-                    put_bodies(stored.into_iter(), &mut bytes);
-                    emit(Record::BodyPage { page: bytes.into() });
-                }
-                for (id, body) in page.numbered().filter(|(_, body)| body.written && body.place.is_none()) {
-                    if let Some(message) = &body.message {
-                        let bytes = message.bytes().clone();
-                        emit(Record::Body { id, annotations: message.annotations_len(), bytes });
-                    }
-                }
-            });
-        }
+        self.leaves().for_each(|leaf| emit_page(leaf, emit));
+    }
+
+    /// Begins a checkpoint that takes the pages one by one.
+    pub fn begin_checkpoint(&mut self) {
+        debug_assert!(self.are_accounts_exact(), "the cache has miscounted");
+        self.pages.begin_checkpoint();
+    }
+
+    /// Emits the records of the first page from number `from` on that this checkpoint lacks, or that has changed since it was
+    /// emitted. Returns the number of that page.
+    pub fn checkpoint_changed_page(&mut self, from: u64, emit: &mut dyn FnMut(Record)) -> Option<u64> {
+        let (number, leaf) = self.pages.next_for_checkpoint(from)?;
+        emit_page(leaf, emit);
+        Some(number)
+    }
+
+    /// Whether the page with this number exists.
+    #[must_use]
+    pub fn has_page(&self, number: u64) -> bool {
+        self.pages.leaf(number).is_some()
     }
 
     /// Emits each body that has a durable holder, with its contents. `read` fetches evicted bodies; an unreadable one is empty.
@@ -161,4 +162,24 @@ impl Bodies {
     fn leaves(&self) -> impl Iterator<Item = &Leaf<BodyPage>> {
         self.pages.leaves(0).map(|(_, leaf)| leaf)
     }
+}
+
+fn emit_page(leaf: &Leaf<BodyPage>, emit: &mut dyn FnMut(Record)) {
+    if let Some(frozen) = leaf.if_cold() {
+        return emit(Record::BodyPage { page: Bytes::copy_from_slice(&frozen.bytes[..frozen.durable]) });
+    }
+    leaf.peek(|page| {
+        let stored = page.stored();
+        if !stored.is_empty() {
+            let mut bytes = Vec::new();
+            put_bodies(stored.into_iter(), &mut bytes);
+            emit(Record::BodyPage { page: bytes.into() });
+        }
+        for (id, body) in page.numbered().filter(|(_, body)| body.written && body.place.is_none()) {
+            if let Some(message) = &body.message {
+                let bytes = message.bytes().clone();
+                emit(Record::Body { id, annotations: message.annotations_len(), bytes });
+            }
+        }
+    });
 }

@@ -51,6 +51,8 @@ impl Asker {
         self.ask(ask::custody(kind, q(), 1));
         self.ask(ask::resend(q(), all(), Resend::Retry));
         self.ask(ask::count_stores(kind, None, 5));
+        self.ask(ask::gone_stores());
+        self.ask(ask::count_changed_stores(5));
         self.ask(ask::count_stranded(vec!["q".into()]));
         self.ask(ask::routes(q(), Vec::new()));
         self.ask(ask::explain(q(), Intent::Put));

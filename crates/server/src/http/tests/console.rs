@@ -6,21 +6,26 @@ use crate::http::{App, remote_router, routes};
 use crate::stats;
 
 impl Api {
-    /// Takes the engine's counters into the table of statistics, as the broker does every other second.
-    pub(super) fn count(&mut self, info: &ServerInfo, at: u64) {
+    /// Takes the engine's counters into the table of statistics, as the broker does every other second. Gives the requests
+    /// that this took.
+    pub(super) fn count(&mut self, info: &ServerInfo, at: u64) -> usize {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
-        let handle = self.handle.clone();
+        let (handle, mut requests) = (self.handle.clone(), 0);
         let looked = runtime.block_on(async {
             let looked = stats::look(&handle, &info.statistics, at);
             tokio::pin!(looked);
             loop {
                 tokio::select! {
                     round = &mut looked => break round.unwrap(),
-                    Some(call) = self.calls.recv() => self.backend.answer(call),
+                    Some(call) = self.calls.recv() => {
+                        requests += 1;
+                        self.backend.answer(call);
+                    }
                 }
             }
         });
         info.statistics.table().take(looked);
+        requests
     }
 
     fn fetch(
@@ -167,6 +172,36 @@ fn lists_and_alarms_come_from_the_table() {
     let texts: Vec<&str> =
         activity["items"].as_array().unwrap().iter().map(|notice| notice["text"].as_str().unwrap()).collect();
     assert_eq!(texts, ["Nobody takes from jobs", "Define queue idle", "Define queue jobs"]);
+}
+
+#[test]
+fn a_round_counts_changed_queues_at_once_and_idle_ones_in_turn() {
+    let info = ServerInfo::new("A".into());
+    let mut api = Api::with(|_| info.clone());
+    let name = |number: usize| format!("q{number:04}");
+    let [few, many] = [0..1_100, 1_100..2_600].map(|numbers| {
+        numbers.for_each(|number| drop(api.must(&format!("PUT /queues/{}", name(number)), json!({}))));
+        (0..3).map(|_| api.count(&info, 1_000)).skip(1).max()
+    });
+    assert_eq!(few, many, "requests of a round in which nothing has changed");
+    // Whoever's turn it is, two of these three have to wait for theirs.
+    let changed = [10, 1_300, 2_500];
+    for number in changed {
+        api.backend.publish(&name(number), &["a", "b"]);
+        api.must(&format!("DELETE /queues/{}", name(number + 1)), Value::Null);
+    }
+    api.count(&info, 3_000);
+    let waiting = api.must("GET /stores?filter=waits%20%3E%200", Value::Null);
+    assert_eq!(waiting["total"], 3);
+    let is_listed =
+        |number| info.statistics.table().store(postroad_api::StoreKind::Queue, &name(number)).is_some();
+    assert!(changed.into_iter().all(|number| is_listed(number) && !is_listed(number + 1)));
+    assert_eq!(info.statistics.table().waiting.samples().last(), Some(&6.0));
+    api.count(&info, 100_000);
+    assert_eq!(info.statistics.table().alarms().len(), 3, "nobody takes from them");
+    api.must(&format!("DELETE /queues/{}?force=true", name(10)), Value::Null);
+    api.count(&info, 102_000);
+    assert_eq!(info.statistics.table().alarms().len(), 2);
 }
 
 #[test]
