@@ -163,6 +163,11 @@ impl Adapter {
             }
         }
         self.check_values(frame);
+        if self.receipts.has_unconfirmed
+            && (frame.command == "DISCONNECT" || frame.header("receipt").is_some())
+        {
+            self.confirm_acknowledgements(commands);
+        }
         match frame.command.as_str() {
             "SEND" => self.on_send(frame, commands),
             "SUBSCRIBE" => self.on_subscribe(frame, commands),

@@ -87,8 +87,11 @@ impl Adapter {
             }
             _ => Settlement::Modified { failed: true, undeliverable_here: false, annotations: None },
         };
-        self.subscriptions.settle((link, last), outcome, txn, commands);
-        Ok(Progress::Asked(Answer::Delivery(link, last)))
+        // The next message would wait behind a confirmation, and so for the disk.
+        let confirm = txn.is_some() || frame.header("receipt").is_some();
+        self.subscriptions.settle((link, last), outcome, txn, confirm, commands);
+        self.receipts.has_unconfirmed |= !confirm;
+        Ok(if confirm { Progress::Asked(Answer::Delivery(link, last)) } else { Progress::Done })
     }
 }
 
@@ -120,6 +123,7 @@ impl Subscriptions {
         (link, last): (LinkNo, u64),
         outcome: Settlement,
         txn: Option<TxnNo>,
+        confirm: bool,
         commands: &mut Vec<Command>,
     ) {
         let Some(subscription) = self.all.get_mut(&link) else { return };
@@ -127,8 +131,7 @@ impl Subscriptions {
         let from = if subscription.mode == Mode::Cumulative { 0 } else { last };
         let over: Vec<_> = subscription.open.extract_if(from..=last, |_, _| true).collect();
         let first = over.first().map_or(last, |(oldest, _)| *oldest);
-        // The receipt of a later frame confirms this one, too.
-        commands.push(Command::Settle { consumer, first, last, outcome, confirm: true, txn });
+        commands.push(Command::Settle { consumer, first, last, outcome, confirm, txn });
         subscription.give_credit(commands);
         self.forget_deliveries(link, over);
     }

@@ -27,29 +27,38 @@ struct Pending {
 
 /// The frames in their order.
 #[derive(Debug, Default)]
-pub(crate) struct Receipts(VecDeque<Pending>);
+pub(crate) struct Receipts {
+    pending: VecDeque<Pending>,
+    /// Acknowledgements were carried out without asking when they are on disk.
+    pub(crate) has_unconfirmed: bool,
+}
 
 impl Receipts {
     pub(crate) fn push(&mut self, awaits: Option<Answer>, frame: &Frame) {
         let id = frame.header("receipt").map(str::to_owned);
-        self.0.push_back(Pending { awaits, id });
+        self.pending.push_back(Pending { awaits, id });
+    }
+
+    /// Later receipts wait for this answer too.
+    pub(crate) fn push_barrier(&mut self, awaits: Answer) {
+        self.pending.push_back(Pending { awaits: Some(awaits), id: None });
     }
 
     pub(crate) fn answered(&mut self, answer: Answer) {
-        if let Some(pending) = self.0.iter_mut().find(|pending| pending.awaits == Some(answer)) {
+        if let Some(pending) = self.pending.iter_mut().find(|pending| pending.awaits == Some(answer)) {
             pending.awaits = None;
         }
     }
 
     /// The receipt id of the frame that waits for this answer.
     pub(crate) fn id_of(&self, answer: Answer) -> Option<String> {
-        self.0.iter().find(|pending| pending.awaits == Some(answer))?.id.clone()
+        self.pending.iter().find(|pending| pending.awaits == Some(answer))?.id.clone()
     }
 
     /// The next receipt that can be sent.
     pub(crate) fn pop(&mut self) -> Option<String> {
-        while self.0.front()?.awaits.is_none() {
-            if let Some(id) = self.0.pop_front()?.id {
+        while self.pending.front()?.awaits.is_none() {
+            if let Some(id) = self.pending.pop_front()?.id {
                 return Some(id);
             }
         }
@@ -57,10 +66,10 @@ impl Receipts {
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.pending.is_empty()
     }
 
     pub(crate) fn is_full(&self) -> bool {
-        self.0.len() >= UNANSWERED
+        self.pending.len() >= UNANSWERED
     }
 }

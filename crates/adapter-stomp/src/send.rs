@@ -152,6 +152,15 @@ impl Adapter {
         }
     }
 
+    /// Makes the next receipt wait until the acknowledgements before it are on disk (STOMP-3).
+    pub(crate) fn confirm_acknowledgements(&mut self, commands: &mut Vec<Command>) {
+        let (link, tag) = (Sending::COORDINATOR, self.sending.ordered);
+        self.sending.ordered += 1;
+        commands.push(Command::Confirm { conn: self.conn, link, tag });
+        self.receipts.has_unconfirmed = false;
+        self.receipts.push_barrier(Answer::Delivery(link, tag));
+    }
+
     /// BEGIN, COMMIT and ABORT.
     pub(crate) fn on_order(&mut self, frame: &Frame, commands: &mut Vec<Command>) -> Result<Progress, Fault> {
         let name = required(frame, "transaction")?.to_owned();

@@ -137,6 +137,20 @@ fn receipts_of_a_send_a_commit_and_a_disconnect_wait_for_the_disk() {
 }
 
 #[test]
+fn an_acknowledgement_holds_up_the_next_receipt_and_not_the_next_message() {
+    let mut world = World::new();
+    world.say(&["SEND destination:q persistent:true"; 12]);
+    world.say(&["SUBSCRIBE id:1 destination:q ack:client-individual activemq.prefetchSize:1"]);
+    for tag in 0..10 {
+        world.syncs = tag < 8;
+        assert_eq!(world.say(&[&format!("ACK id:ack:2:{tag}")]), ["MESSAGE"], "behind {tag}");
+    }
+    assert!(world.say(&["BEGIN transaction:t receipt:r"]).is_empty());
+    world.syncs = true;
+    assert_eq!(world.say(&[]), ["RECEIPT r"]);
+}
+
+#[test]
 fn a_refused_send_without_a_receipt_is_a_dead_letter() {
     let mut world = World::new();
     assert_eq!(world.say(&["SEND destination:q@nowhere n:1 receipt:r"]), ["ERROR r"]);

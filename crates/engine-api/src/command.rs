@@ -682,6 +682,15 @@ pub enum Command {
         /// Why the message was refused.
         refusal: Refusal,
     },
+    /// Asks to be told when the connection's outcomes without `confirm` so far are durable. Answer: `Published`, as accepted.
+    Confirm {
+        /// On which connection.
+        conn: ConnId,
+        /// The link of the answer.
+        link: LinkNo,
+        /// The tag of the answer.
+        tag: u64,
+    },
     /// The link of a coordinator ends, and with it the transactions that were begun on it (TX-4). Answer: `LinkClosed`.
     CloseCoordinator {
         /// On which connection.

@@ -53,6 +53,7 @@ fn need(command: &Command) -> Need<'_> {
         | C::CloseProducer { .. }
         | C::Credit { .. }
         | C::Settle { .. }
+        | C::Confirm { .. }
         | C::CloseConsumer { .. }
         | C::Declare { .. }
         | C::Discharge { .. }

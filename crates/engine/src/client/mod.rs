@@ -33,6 +33,7 @@ use crate::client::consumer::Consumer;
 use crate::client::producer::Producer;
 use crate::collections::slots::Slots;
 use crate::command::{BRIDGE_PROTOCOL, Client, ConnId, ConsumerKey, ProducerKey};
+use crate::effect::Step;
 use crate::store::temporary::Watchers;
 use postroad_model::definition::BRIDGE_CLIENT;
 use postroad_model::id::StoreKey;
@@ -165,6 +166,8 @@ pub(crate) struct Conn {
     pub(crate) selectors: Tally,
     /// Bytes of messages sent to it and not yet written, as far as its consumers have counted them.
     pub(crate) on_the_way: i64,
+    /// The latest step with an outcome for which it has asked no confirmation.
+    pub(crate) unconfirmed: Step,
     /// Its consumers are sent nothing until more is written.
     pub(crate) held: bool,
     /// The bytes that were written lately; `None` for a client, whose bound is fixed.
@@ -216,6 +219,7 @@ impl Conn {
             temporaries: BTreeSet::new(),
             selectors: Tally::default(),
             on_the_way: 0,
+            unconfirmed: Step(0),
             held: false,
             throughput: None,
             session: None,

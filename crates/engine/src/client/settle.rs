@@ -5,8 +5,8 @@ use crate::channel::reader::{Position, ReaderKey, Who};
 use crate::client::composite::{outcomes, parts};
 use crate::client::consumer::Source;
 use crate::client::redelivery::{Return, Tries};
-use crate::command::{CloseMode, ConsumerKey, Leftover, Settlement};
-use crate::effect::Effect;
+use crate::command::{CloseMode, ConnId, ConsumerKey, Leftover, LinkNo, Settlement};
+use crate::effect::{Effect, Step};
 use crate::link::routing::demand;
 use crate::scheduler::Task;
 use crate::storage::Storage;
@@ -38,12 +38,23 @@ impl Broker {
                 matches!(outcome, Settlement::Released).then(|| super::released::outcome(self, key, &closed));
             refused = self.apply_outcome(key, &closed, meant.as_ref().unwrap_or(&outcome)).err();
         }
+        let after = self.storage.work.step_since(before);
         if confirm {
-            let after = self.storage.work.step_since(before);
             self.storage.work.emit(after, Effect::Settled { conn, link, first, last, outcome, txn: None });
+        } else if after > Step(0)
+            && let Some(conn) = self.clients.conns.get_mut(&conn)
+        {
+            conn.unconfirmed = after;
         }
         if let Some(refusal) = refused {
             self.throw_out(key, refusal);
+        }
+    }
+
+    /// Answers a connection once the outcomes are durable for which it has asked no confirmation.
+    pub(crate) fn confirm_outcomes(&mut self, conn: ConnId, link: LinkNo, tag: u64) {
+        if let Some(state) = self.clients.conns.get(&conn) {
+            self.storage.work.emit_accepted(state.unconfirmed, conn, link, tag);
         }
     }
 

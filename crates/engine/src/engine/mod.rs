@@ -311,6 +311,7 @@ impl Engine {
             Command::MarkRollbackOnly { conn, txn, refusal } => {
                 Coordinator::new(self).spoil(conn, txn, refusal);
             }
+            Command::Confirm { conn, link, tag } => self.broker.confirm_outcomes(conn, link, tag),
             Command::CloseCoordinator { conn, link } => Coordinator::new(self).close(conn, link),
             Command::Written { conn, bytes } => self.broker.written(conn, bytes),
             Command::CloseConsumer { consumer, mode, leftover } => {
