@@ -47,7 +47,8 @@ fn a_commit_is_one_step_over_several_stores() {
          stored c = x y
          owed c::o = x y",
     );
-    let before = broker.synced.len();
+    // The bytes of its three messages come first, each in a step that changes no store.
+    let before = broker.synced.len() + 3;
     continue_with(&mut broker, "commit T\nstored a = 3\nstored b = 4 5\nstored c = x y z\nowed c::o = y z");
     // What follows of it by itself, such as the mark of a delivery, has steps of its own.
     let (mut whole, steps) = (Broker::new(), broker.synced.clone());
