@@ -189,7 +189,7 @@ impl<R> DurableEngine<R> {
         }
         self.out.steps = steps;
         self.is_drafting = false;
-        if self.log.wants_checkpoint(self.engine.engine().live_segments()) {
+        if !self.ending && self.log.wants_checkpoint(self.engine.engine().live_segments()) {
             self.checkpoint()?;
         } else if self.log.waiting() == 0 {
             self.engine.drop_draft();
@@ -390,6 +390,7 @@ impl<R> DurableEngine<R> {
     /// # Errors
     /// As [`Self::flush`].
     pub fn stop(&mut self, see: impl FnMut(&mut StepBytes)) -> Result<StopMark, DurableError> {
+        self.ending = true;
         self.log.give_up_checkpoint();
         self.engine.each(Engine::prepare_stop);
         self.flush_seen(see)?;

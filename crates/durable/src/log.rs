@@ -314,9 +314,10 @@ impl Log {
         if self.completing || !self.waiting.is_empty() || self.since_checkpoint == 0 {
             return false;
         }
-        if self.is_full() {
-            // A checkpoint may take all the room that is left: it frees more than that.
-            return (!self.is_too_large || self.has_shrunk(used.len())) && self.has_empty_segment(used);
+        if let Space::Full { left } = self.journal.space() {
+            // Room for two lets a second one follow if a crash tears the first.
+            let fits = !self.is_too_large && left > self.checkpoint_bytes.saturating_mul(2);
+            return (fits || self.has_shrunk(used.len())) && self.has_empty_segment(used);
         }
         let gain = self.gain(used.len());
         let often = self.checkpoint_bytes.saturating_mul(8);

@@ -491,6 +491,10 @@ impl Connection {
         }
         if progress != Progress::Piece && !sender.queue.is_empty() {
             sender.wait(session, link);
+            if progress == Progress::Window && *room == 0 {
+                // It goes on with the next slice: the peer may have memory for only one large message that is not whole.
+                session.ring.rotate_right(1);
+            }
         }
         if sender.queue.is_empty() && sender.drained {
             sender.skip_to_limit();

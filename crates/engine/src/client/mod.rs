@@ -168,6 +168,8 @@ pub(crate) struct Conn {
     pub(crate) on_the_way: i64,
     /// The latest step with an outcome for which it has asked no confirmation.
     pub(crate) unconfirmed: Step,
+    /// Bytes that its flows may still give while it is held.
+    pub(crate) passing: u64,
     /// Its consumers are sent nothing until more is written.
     pub(crate) held: bool,
     /// The bytes that were written lately; `None` for a client, whose bound is fixed.
@@ -220,6 +222,7 @@ impl Conn {
             selectors: Tally::default(),
             on_the_way: 0,
             unconfirmed: Step(0),
+            passing: 0,
             held: false,
             throughput: None,
             session: None,

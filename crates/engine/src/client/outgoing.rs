@@ -78,7 +78,14 @@ impl Clients {
         let consumer = &self.consumers[key];
         let conn = self.conns.get(&consumer.conn).filter(|conn| conn.held)?;
         let share = (PASSING / conn.consumers.len().max(1) as u64).max(COUNTED_FROM);
-        Some(share.saturating_sub(consumer.under_way.as_ref()?.bytes()))
+        Some(share.saturating_sub(consumer.under_way.as_ref()?.bytes()).min(conn.passing))
+    }
+
+    /// Notes bytes that a flow has given within its passing room.
+    pub(crate) fn note_passed(&mut self, conn: ConnId, bytes: u64) {
+        if let Some(conn) = self.conns.get_mut(&conn) {
+            conn.passing = conn.passing.saturating_sub(bytes);
+        }
     }
 
     /// Adds what a consumer was sent to the count of its connection. That connection, if its consumers are to be held now.
@@ -89,7 +96,9 @@ impl Clients {
         state.on_the_way = state.on_the_way.saturating_add_unsigned(bytes);
         self.on_the_way = self.on_the_way.saturating_add_unsigned(bytes);
         let is_too_much = !state.held && state.on_the_way >= state.held_from(self.on_the_way, now);
-        state.held |= is_too_much;
+        if is_too_much {
+            (state.held, state.passing) = (true, PASSING);
+        }
         is_too_much.then_some(conn)
     }
 }
@@ -121,6 +130,8 @@ impl Broker {
         // Consumers may not have counted all of these bytes yet, so the number can fall below zero for a while.
         state.on_the_way = state.on_the_way.saturating_sub_unsigned(bytes);
         self.clients.on_the_way = self.clients.on_the_way.saturating_sub_unsigned(bytes);
+        // Passing messages get half of the link at most. Otherwise they could keep it held, and larger ones waiting, for ever.
+        state.passing = state.passing.saturating_add(bytes / 2).min(PASSING);
         // They go on once half of it is left.
         if state.held && state.on_the_way <= state.held_from(self.clients.on_the_way, now) / 2 {
             state.held = false;

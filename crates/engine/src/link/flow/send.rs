@@ -97,13 +97,12 @@ pub(crate) fn give(
         }
     }
     clients.consumers[choice.consumer].note_under_way(bytes);
+    if passing < u64::MAX {
+        clients.note_passed(line.conn, bytes);
+    }
     let Giver { onward, unmade, .. } = giver;
     state.links.onward = onward;
-    for address in unmade {
-        if let Err(refusal) = broker.storage.place(&address, Intent::Put) {
-            tracing::debug!(%address, %refusal, "the queue for the answers to a request can't be made");
-        }
-    }
+    create_reply_queues(broker, unmade);
     // Invariant: dispatch chooses a message that is in memory and has not expired.
     let &(last, _) = given.last().expect("the chosen message can be given");
     for (&(event, on_disk), number) in given.iter().zip(first..) {
@@ -123,6 +122,14 @@ pub(crate) fn give(
         broker.hold_consumers(conn, true);
     }
     given.len() - 1
+}
+
+fn create_reply_queues(broker: &mut Broker, addresses: Vec<Address>) {
+    for address in addresses {
+        if let Err(refusal) = broker.storage.place(&address, Intent::Put) {
+            tracing::debug!(%address, %refusal, "the queue for the answers to a request can't be made");
+        }
+    }
 }
 
 /// Bytes that a flow may give now. If its link is held and the chosen message is too large to pass, the flow is held too.

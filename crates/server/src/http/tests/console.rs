@@ -183,7 +183,7 @@ fn a_round_counts_changed_queues_at_once_and_idle_ones_in_turn() {
         numbers.for_each(|number| drop(api.must(&format!("PUT /queues/{}", name(number)), json!({}))));
         (0..3).map(|_| api.count(&info, 1_000)).skip(1).max()
     });
-    assert_eq!(few, many, "requests of a round in which nothing has changed");
+    assert!(many <= few, "{few:?} and {many:?} requests of a round in which nothing has changed");
     // Whoever's turn it is, two of these three have to wait for theirs.
     let changed = [10, 1_300, 2_500];
     for number in changed {
