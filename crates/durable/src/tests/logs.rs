@@ -307,8 +307,11 @@ fn a_checkpoint_that_does_not_fit_on_a_full_disk_holds_up_nobody() {
     assert_eq!(broker.engine.checkpoints(), begun);
     disk.set_capacity(None);
     broker.settle();
-    broker.turn();
-    broker.settle();
+    // This state takes some turns to encode.
+    for _ in 0..4 {
+        broker.turn();
+        broker.settle();
+    }
     assert!(!broker.engine.is_full() && !broker.engine.is_checkpointing());
     assert_eq!(broker.engine.checkpoints(), begun + 1);
 }

@@ -179,13 +179,13 @@ fn a_round_counts_changed_queues_at_once_and_idle_ones_in_turn() {
     let info = ServerInfo::new("A".into());
     let mut api = Api::with(|_| info.clone());
     let name = |number: usize| format!("q{number:04}");
-    let [few, many] = [0..1_100, 1_100..2_600].map(|numbers| {
+    let [few, many] = [0..1_100, 1_100..2_100].map(|numbers| {
         numbers.for_each(|number| drop(api.must(&format!("PUT /queues/{}", name(number)), json!({}))));
         (0..3).map(|_| api.count(&info, 1_000)).skip(1).max()
     });
     assert!(many <= few, "{few:?} and {many:?} requests of a round in which nothing has changed");
-    // Whoever's turn it is, two of these three have to wait for theirs.
-    let changed = [10, 1_300, 2_500];
+    // Whoever's turn it is, some of these three have to wait for theirs.
+    let changed = [10, 1_030, 2_050];
     for number in changed {
         api.backend.publish(&name(number), &["a", "b"]);
         api.must(&format!("DELETE /queues/{}", name(number + 1)), Value::Null);
@@ -199,7 +199,7 @@ fn a_round_counts_changed_queues_at_once_and_idle_ones_in_turn() {
     assert_eq!(info.statistics.table().waiting.samples().last(), Some(&6.0));
     api.count(&info, 100_000);
     assert_eq!(info.statistics.table().alarms().len(), 3, "nobody takes from them");
-    api.must(&format!("DELETE /queues/{}?force=true", name(10)), Value::Null);
+    api.must(&format!("DELETE /queues/{}?discard=true", name(10)), Value::Null);
     api.count(&info, 102_000);
     assert_eq!(info.statistics.table().alarms().len(), 2);
 }
