@@ -94,7 +94,7 @@ impl Crowd {
         let mut first = None;
         let setup = crate::Setup { twin: None, ..setup(u64::MAX, SEGMENT) };
         let reading = crate::read(std::sync::Arc::new(disk.copy()), setup.clone(), |frame| {
-            first = first.or(Some(frame.used))
+            first = first.or(Some(frame.used));
         });
         drop(reading.unwrap());
         let found = crate::look(std::sync::Arc::new(disk), &setup).unwrap();
