@@ -61,7 +61,8 @@ class Run:
     def _client(self, op):
         options = "&".join(f"{key}={value}" for key, value in op.items() if key.startswith("jms."))
         fields = {"user": "app", "password": PASSWORD, "patience_ms": self.patience_s * 1000, **op}
-        return self.driver.call(self.name, url=f"{self._url(op['site'])}?{options}", **fields)
+        url = f"failover:({self._url(op['site'])})" if op.get("failover") else self._url(op["site"])
+        return self.driver.call(self.name, url=f"{url}?{options}", **fields)
 
     def _url(self, site):
         return f"tcp://127.0.0.1:{self.sites[site].port}"
