@@ -85,9 +85,22 @@ pub(super) const QUEUE: &[Known] = &[
         "there are no event messages: watch the metrics",
     ),
     (
+        &["NPMCLASS"],
+        &["NORMAL"],
+        Fate::Missing,
+        "non-persistent messages end with a restart: send them as persistent",
+    ),
+    (
+        &["PROPCTL"],
+        &["COMPAT", "ALL", "V6COMPAT"],
+        Fate::Missing,
+        "consumers get all properties, as properties",
+    ),
+    (&["MAXFSIZE"], &["DEFAULT"], Fate::Missing, "limit the size of the queue with max_bytes"),
+    (
         &[
-            "DEFREADA", "DEFPRESP", "DISTL", "NPMCLASS", "RETINTVL", "PROPCTL", "IMGRCOVQ", "MAXFSIZE",
-            "SCOPE", "INDXTYPE", "STGCLASS", "TPIPE", "PAGESET",
+            "DEFREADA", "DEFPRESP", "DISTL", "RETINTVL", "IMGRCOVQ", "SCOPE", "INDXTYPE", "STGCLASS",
+            "TPIPE", "PAGESET",
         ],
         &[],
         Fate::Needless,
