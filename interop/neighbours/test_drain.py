@@ -2,10 +2,11 @@
 
 import os
 import subprocess
+import time
 
-from harness import Line, proves
+from harness import Line, eventually, proves
 from harness.broker import BINARY
-from sites import ActiveMq, Jvm, Postroad, await_way, connector, leave, numbered, send, send_blob, subscribe_durably, take_until, until
+from sites import ActiveMq, Jvm, Postroad, await_way, connector, leave, numbered, receive, send, send_blob, subscribe_durably, take_until, until
 
 
 def test_a_backlog_arrives_once_and_in_order_although_the_command_is_killed(tmp_path_factory, stack, at, monkeypatch):
@@ -100,3 +101,43 @@ def test_a_backlog_arrives_once_and_in_order_although_the_command_is_killed(tmp_
     assert take_until(near, "last") == [*news[10:], "last"]
     until(lambda: "BAD_MESSAGE" in str(new.api.must("GET", "dead-letters")))
     proves("OW-39")
+
+
+def test_the_journal_of_the_scheduler_gives_jobs_their_ids_and_types_and_shows_the_old_ones(tmp_path_factory, stack, at):
+    old = ActiveMq("old", attributes='schedulerSupport="true"')
+    new = Postroad(tmp_path_factory.mktemp("new"), "old")
+    jvm = Jvm(tmp_path_factory.mktemp("activemq"), old)
+    stack.callback(jvm.kill)
+    stack.callback(new.end)
+    jvm.start()
+    new.start()
+    jvm.await_ready()
+    producer, witness = at(old), at(old)
+    witness.subscribe("/queue/done")
+    send(producer, "/queue/done", ["done"], AMQ_SCHEDULED_DELAY="1")
+    connection = receive(witness).headers["message-id"].rsplit(":", 1)[0]
+    leave(witness)
+    now_ms = int(time.time() * 1000)
+    delay = {"AMQ_SCHEDULED_DELAY": "15000", "type": "reminder"}
+    send(producer, "/queue/jobs", ["plain"], **delay)
+    send(producer, "/queue/jobs", ["short-lived"], expires=str(now_ms + 5000), **delay)
+    send(producer, "/queue/series", ["series"], expires=str(now_ms + 5000), AMQ_SCHEDULED_PERIOD="15000", AMQ_SCHEDULED_REPEAT="5")
+    until(lambda: time.time() * 1000 > now_ms + 5000)
+
+    command = ["drain", "activemq", f"tcp://127.0.0.1:{old.port}", "--scheduler-dir"]
+    wrong = new.cli(*command, str(jvm.folder / "kahadb-old"))
+    assert wrong.returncode == 1
+    assert "scheduleDB.data" in wrong.stderr
+    command.append(str(jvm.folder / "activemq-data" / "old" / "scheduler"))
+    drained = new.cli(*command)
+    assert drained.returncode == 0, drained.stdout + drained.stderr
+    assert new.cli(*command).stdout.splitlines()[-1].startswith("0 messages moved")
+    assert [new.show("queues", queue)["scheduled"] for queue in ("jobs", "series", "done")] == [2, 1, 0]
+
+    receiver = new.connect().receiver("jobs", credit=2)
+    eventually(lambda: new.show("queues", "jobs")["scheduled"], 0, within=30)
+    jobs = sorted((message.body, message.subject, message.id) for message in receiver.take(2))
+    assert jobs == [(b"plain", "reminder", f"{connection}:2"), (b"short-lived", "reminder", f"{connection}:3")]
+    consumer = at(new)
+    consumer.subscribe("/queue/series")
+    assert receive(consumer).body == "series"

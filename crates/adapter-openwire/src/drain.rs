@@ -24,6 +24,7 @@ pub fn drained(
     let config = &AdapterConfig {
         broker,
         dead_letter_queue,
+        shares_dead_letters: false,
         anonymous: false,
         open_timeout_ms: None,
         max_message,
@@ -87,10 +88,11 @@ pub fn drained(
     Ok((backlog, messages))
 }
 
-/// The scheduler lists a job as a non-persistent advisory. Its own persistence and type are not known.
+/// The scheduler lists a job as a non-persistent advisory. It keeps every job on disk, so the job is persistent here.
 fn restore_job(listed: &mut Message, to: Destination) {
     (listed.destination, listed.original_destination) = (Some(to), None);
-    (listed.persistent, listed.jms_type) = (true, None);
+    listed.jms_type.take_if(|name| name == "Advisory" && !listed.persistent);
+    listed.persistent = true;
 }
 
 /// The digest of the job that a message belongs to.

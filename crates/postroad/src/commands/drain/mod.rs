@@ -3,6 +3,7 @@
 //! A message is acknowledged at the old broker when the new one has it on disk. The new one knows a message that comes again.
 
 mod activemq;
+mod job_store;
 mod schedule;
 
 use super::api::{Api, ApiArgs, Path};
@@ -12,12 +13,14 @@ use activemq::{Old, Source};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use clap::{Args, Subcommand};
+use job_store::JobStore;
 use postroad_api::Backlog;
 use postroad_model::dialect::is_pattern;
 use postroad_openwire::{ConsumerInfo, Destination};
 use schedule::Scheduler;
 use serde_json::{Map, json};
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 
 /// The prefix of the durable subscriptions that ActiveMQ makes for its neighbours.
 const FOR_NEIGHBOUR: &str = "NC-DS_";
@@ -55,6 +58,10 @@ enum Make {
         /// The name of a peer broker, if it or its network connector has an underscore in its name; repeatable
         #[arg(long, value_name = "NAME")]
         neighbour: Vec<String>,
+        /// The old broker's scheduler directory, such as data/BROKER/scheduler. Without it, scheduled messages lose their
+        /// JMSMessageID and JMSType, and those that are older than their time to live stay behind
+        #[arg(long, value_name = "DIR")]
+        scheduler_dir: Option<PathBuf>,
         #[command(flatten)]
         api: ApiArgs,
     },
@@ -63,7 +70,7 @@ enum Make {
 impl DrainCommand {
     /// Does it.
     pub(crate) fn run(self) -> Outcome {
-        let Make::Activemq { from, from_user, queue, neighbour, api } = self.make;
+        let Make::Activemq { from, from_user, queue, neighbour, scheduler_dir, api } = self.make;
         let old = Old::new(
             &from,
             from_user.map(|user| (user, std::env::var("ACTIVEMQ_PASSWORD").unwrap_or_default())),
@@ -75,7 +82,10 @@ impl DrainCommand {
         // A backlog that is refused now is refused again in the first round, which reports it.
         backlogs.iter().for_each(|(backlog, _)| drop(store(&api, backlog, &[])));
         let (mut report, unlisted) = match Scheduler::open(&old) {
-            Ok(scheduler) => (move_jobs(&api, scheduler)?, None),
+            Ok(mut scheduler) => {
+                scheduler.store = scheduler_dir.as_deref().map(JobStore::read).transpose()?;
+                (move_jobs(&api, scheduler)?, None)
+            }
             Err(failure) => (Vec::new(), Some(failure.what().to_owned())),
         };
         report.iter().filter(|_| !api.json).try_for_each(|moved| print::line(&moved.to_string()))?;
@@ -91,7 +101,7 @@ impl DrainCommand {
                 break;
             }
         }
-        conclude(&api, &report, unlisted.as_deref())
+        conclude(&api, &report, unlisted.as_deref(), scheduler_dir.is_some())
     }
 }
 
@@ -207,7 +217,7 @@ fn move_one(api: &Api, old: &Old, backlog: Backlog, info: ConsumerInfo) -> Moved
 }
 
 /// `unlisted`: why the old broker did not list its scheduled messages.
-fn conclude(api: &Api, report: &[Moved], unlisted: Option<&str>) -> Outcome {
+fn conclude(api: &Api, report: &[Moved], unlisted: Option<&str>, has_all_jobs: bool) -> Outcome {
     if let Some(reason) = unlisted {
         print::note(&format!(
             "scheduled messages stay at the old broker: {}. The user needs 'write' on the topic ActiveMQ.Scheduler.Management, and a temporary queue",
@@ -218,9 +228,12 @@ fn conclude(api: &Api, report: &[Moved], unlisted: Option<&str>) -> Outcome {
         print::json_items(report.iter().map(|moved| json!(moved)).collect())?;
     } else {
         let all: u64 = report.iter().map(|moved| moved.count).sum();
-        print::line(&format!(
-            "{all} messages moved. Scheduled messages that are older than their time to live, and prepared transactions, do not move."
-        ))?;
+        let left = if has_all_jobs {
+            "Prepared transactions do not move."
+        } else {
+            "Scheduled messages that are older than their time to live move only with --scheduler-dir. Prepared transactions do not move."
+        };
+        print::line(&format!("{all} messages moved. {left}"))?;
     }
     match report.iter().filter(|moved| moved.error.is_some()).count() {
         0 => Ok(()),

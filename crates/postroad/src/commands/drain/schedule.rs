@@ -1,16 +1,24 @@
 //! The jobs of ActiveMQ's scheduler. Its management topic lists them as copies of their messages, and removes them by their ids.
+//!
+//! The list replaces the id and the type of each message, and leaves out those whose time to live, counted from the send, is over.
+//! The scheduler's journal fills these gaps.
 
 use super::activemq::{Line, Old, TAKER};
-use crate::commands::failure::Outcome;
+use super::job_store::JobStore;
+use crate::commands::failure::{Failure, Outcome};
 use postroad_openwire::{
     ConnectionId, ConsumerInfo, Destination, DestinationInfo, Frames, Message, MessageId, MessageKind,
     Primitive, ProducerId, ProducerInfo, Structure,
 };
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 const MANAGEMENT: &str = "ActiveMQ.Scheduler.Management";
 const JOB_ID: &str = "scheduledJobId";
 /// The correlation id of the message that follows the list.
 const END: &str = "postroad-drain-end";
+
+/// How far the old broker's clock may be ahead when it decides that a job has expired.
+const CLOCK_SKEW: Duration = Duration::from_secs(60);
 
 /// One scheduled message.
 pub(super) struct Job {
@@ -21,16 +29,29 @@ pub(super) struct Job {
     pub(super) frame: Vec<u8>,
 }
 
+impl Job {
+    fn new(id: String, kind: MessageKind, message: Box<Message>) -> Self {
+        let destinations = message.original_destination.as_ref().map(parts_of).unwrap_or_default();
+        let mut frames = Frames::default();
+        frames.push(&Structure::Message(kind, message));
+        Self { id, destinations, frame: frames.take().flatten().collect() }
+    }
+}
+
 /// A connection that lists the jobs.
 pub(super) struct Scheduler {
     line: Line,
     sent: i64,
+    /// The journal, read after the list was made.
+    pub(super) store: Option<JobStore>,
+    /// After the end of the list: the jobs that only the journal has.
+    unlisted: Option<std::vec::IntoIter<String>>,
 }
 
 impl Scheduler {
     /// Asks for the list. A broker without a scheduler gives an empty one.
     pub(super) fn open(old: &Old) -> Outcome<Self> {
-        let mut scheduler = Self { line: Line::open(old, None, None)?, sent: 0 };
+        let mut scheduler = Self { line: Line::open(old, None, None)?, sent: 0, store: None, unlisted: None };
         let (producer, line) = (Some(scheduler.producer()), &mut scheduler.line);
         let replies = Destination { name: format!("{}:1", line.id), is_topic: false, is_temporary: true };
         let (connection, destination) =
@@ -47,26 +68,41 @@ impl Scheduler {
         Ok(scheduler)
     }
 
-    /// The next job of the list. `None` at its end.
+    /// The next job. `None` after the last one.
     pub(super) fn next_job(&mut self) -> Outcome<Option<Job>> {
-        loop {
+        while self.unlisted.is_none() {
             let dispatch = self.line.wait_for(|line| line.dispatched.pop_front())?;
             self.line.send(super::activemq::ack_of(&dispatch).map(Structure::from))?;
-            let Some(frame @ Structure::Message(_, message)) = &dispatch.message else { continue };
-            let (Some(id), Some(to)) = (job_id(message), &message.original_destination) else {
-                if message.correlation_id.as_deref() == Some(END) {
-                    return Ok(None);
-                }
-                continue;
-            };
-            let mut frames = Frames::default();
-            frames.push(frame);
-            return Ok(Some(Job {
-                id,
-                destinations: parts_of(to),
-                frame: frames.take().flatten().collect(),
-            }));
+            let Some(Structure::Message(kind, listed)) = dispatch.message else { continue };
+            if let Some(id) = job_id(&listed).filter(|_| listed.original_destination.is_some()) {
+                let (kind, message) = self.original(&id)?.unwrap_or((kind, listed));
+                return Ok(Some(Job::new(id, kind, message)));
+            } else if listed.correlation_id.as_deref() == Some(END) {
+                self.unlisted = Some(self.store.as_ref().map(JobStore::ids).unwrap_or_default().into_iter());
+            }
         }
+        while let Some(id) = self.unlisted.as_mut().and_then(Iterator::next) {
+            // For any other job the list decides, because the journal may have lost the record of its removal.
+            if let Some((kind, message)) = self.original(&id)?.filter(|(_, message)| has_expired(message)) {
+                return Ok(Some(Job::new(id, kind, message)));
+            }
+        }
+        Ok(None)
+    }
+
+    /// A job's message from the journal, with the destination and the job id where the list has them.
+    fn original(&mut self, id: &str) -> Outcome<Option<(MessageKind, Box<Message>)>> {
+        let Some(store) = &mut self.store else { return Ok(None) };
+        let Some((kind, mut message)) = store.take(id)? else { return Ok(None) };
+        let properties = message.properties.as_ref().map(postroad_openwire::decode_map).transpose();
+        let properties = properties.map_err(|error| {
+            Failure::failed(format!("the properties of a scheduled message can't be read: {error}"))
+        })?;
+        let mut properties = properties.unwrap_or_default();
+        properties.push((JOB_ID.to_owned(), Primitive::String(id.to_owned())));
+        message.properties = Some(postroad_openwire::encode_map(&properties));
+        message.original_destination = message.destination.clone();
+        Ok(Some((kind, message)))
     }
 
     /// Removes a job at the old broker.
@@ -101,6 +137,11 @@ impl Scheduler {
             Structure::Message(MessageKind::Plain, Box::new(Message { head, producer, id, ..message }))
         })
     }
+}
+
+fn has_expired(message: &Message) -> bool {
+    let end = u64::try_from(message.expiration).unwrap_or(0);
+    end > 0 && UNIX_EPOCH + Duration::from_millis(end) < SystemTime::now() + CLOCK_SKEW
 }
 
 fn job_id(message: &Message) -> Option<String> {
