@@ -237,3 +237,72 @@ fn brokers_get_the_rule_one_by_one_without_loss_or_duplicates() {
     }
     proves("VT-8");
 }
+
+#[test]
+fn a_consumer_that_moves_gets_each_publication_once_whichever_brokers_have_rules() {
+    for with_rules in ["", "a", "b", "c", "ab", "ac", "bc"] {
+        let mut net = linked(LINE);
+        configure(&mut net, "abc", |_| ());
+        add_rule(&mut net, with_rules, &VirtualTopicRule::default());
+        run(
+            &mut net,
+            "a: consume A Q from=VirtualTopic.t; close A
+             pass 2
+             b: publish T 1
+             c: consume C Q from=VirtualTopic.t
+             pass 2
+             a: publish T 2
+             b: publish T 3
+             c: publish T 4
+             pass 2",
+        );
+        assert_eq!(all_of(&net, 2, "C"), "1 2 3 4", "{with_rules}");
+        run(&mut net, "c: ack C 1 2 3 4; close C\npass 2");
+        part(&mut net, true);
+        run(
+            &mut net,
+            "a: publish T 5\nb: restart checkpoint; publish T 6\npass 70\nb: publish T 7\nc: publish T 8",
+        );
+        part(&mut net, false);
+        run(&mut net, "pass 70\nb: consume B Q from=VirtualTopic.t\npass 2\na: publish T 9\npass 2");
+        assert_eq!(all_of(&net, 1, "B"), "5 6 7 8 9", "{with_rules}");
+    }
+}
+
+#[test]
+fn a_broker_without_rules_fills_a_queue_that_has_had_no_consumer() {
+    let mut net = linked(LINE);
+    configure(&mut net, "ab", |_| ());
+    add_rule(&mut net, "c", &VirtualTopicRule::default());
+    run(&mut net, "c: queue Q\npass 2\na: publish T 1\nc: consume C Q\npass 2\na: publish T 2\npass 2");
+    assert_eq!(all_of(&net, 2, "C"), "1 2");
+}
+
+#[test]
+fn without_rules_the_only_broker_with_consumers_keeps_the_backlog() {
+    let mut net = linked(LINE);
+    configure(&mut net, "abc", |_| ());
+    run(&mut net, "c: consume C Q from=VirtualTopic.t; close C\npass 2\na: publish T 1\nc: stored Q = 1");
+    assert!(!net.brokers[0].engine.broker.storage.state.queues.contains_key("Consumer.x.VirtualTopic.t"));
+}
+
+#[test]
+fn without_rules_the_filters_of_a_link_decide_as_before() {
+    for (excluded, got) in
+        [(DestinationPattern::topic("VirtualTopic.t"), ""), (DestinationPattern::queue("Consumer.>"), "1")]
+    {
+        let mut net = Network::new(&["a", "b", "c"]);
+        net.link(0, "b", 1, LinkSettings { exclude: vec![excluded], ..LinkSettings::default() });
+        net.link(1, "c", 2, LinkSettings::default());
+        configure(&mut net, "abc", |_| ());
+        run(
+            &mut net,
+            "b: consume B Q from=VirtualTopic.t; close B
+             c: consume C Q from=VirtualTopic.t
+             pass 2
+             a: publish T 1
+             pass 2",
+        );
+        assert_eq!(all_of(&net, 2, "C"), got);
+    }
+}
