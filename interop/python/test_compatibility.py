@@ -13,7 +13,7 @@ import subprocess
 import proton
 import pytest
 
-from harness import Client, eventually, symbol
+from harness import Client, Refused, eventually, symbol
 from harness.broker import BEFORE, BEFORE_VERSION, BINARY, ROOT
 from harness.openwire import echo_text
 from harness.ports import free_ports
@@ -268,6 +268,20 @@ def a_queue_wildcard_beside_a_linked_broker(make):
             far.connect().sender("ORD.known").send("order")
             receiver.accept(1)
         return [queue for queue in ("ORD.known", "ORD.new") if near.api.call("GET", "queues", queue).status == 200]
+
+
+@probe("wildcard-needs-permission", before="attached", after="refused")
+def a_queue_wildcard_of_a_user_who_may_only_send(make):
+    (port,) = free_ports(1)
+    listener = f'[[listener]]\nprotocol = "amqp"\naddress = "127.0.0.1:{port}"\ndialect = "activemq"\n'
+    user = '[[user]]\nname = "clerk"\npassword = "c"\n[[authority]]\nwho = "user:clerk"\nqueue = "ORD.>"\nallow = ["send"]\n'
+    make(config=listener + user)
+    with Client(port, user="clerk", password="c") as client:
+        try:
+            client.receiver("ORD.*", capability="queue")
+        except Refused:
+            return "refused"
+        return "attached"
 
 
 @probe("reload-needs-restart", before=0, after=1)

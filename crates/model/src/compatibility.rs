@@ -196,6 +196,10 @@ behaviours! {
         before: "A consumer with a queue wildcard reads only queues that exist at its own broker.",
         after: "Such a consumer also gets the messages of matching queues at linked brokers. These queues are auto-created at its broker.",
     }
+    WildcardNeedsPermission("wildcard-needs-permission", V0_4, Scope::AllListeners) {
+        before: "A consumer with a queue wildcard attaches, even if its user may read no queue that could match.",
+        after: "Such a consumer is refused with `NOT_AUTHORIZED`, as in ActiveMQ.",
+    }
     ReloadNeedsRestart("reload-needs-restart", V0_4, Scope::CommandLine) {
         before: "`config reload` names the changes that need a restart, and exits with 0.",
         after: "`config reload` names the changes that need a restart, and exits with 1.",

@@ -319,6 +319,15 @@ impl State {
         refuse_unless(verdict, user, right, subject)
     }
 
+    /// Refuses a queue wildcard if the user may receive from no queue that it could match.
+    pub(crate) fn check_queue_wildcard(&self, user: &str, pattern: &str) -> Result<(), Refusal> {
+        let mut parts = self.policy(user).into_iter().flat_map(|policy| policy.queue_samples(pattern));
+        if parts.any(|part| self.verdict(user, Right::Receive, &Subject::Queue(part)).allowed) {
+            return Ok(());
+        }
+        self.check_right(user, Right::Receive, &Subject::Queue(pattern.to_owned()))
+    }
+
     /// Whether a subscriber is not to have a publication, though the filter matches it: the entries do not allow it (AU-8).
     pub(crate) fn withholds(&self, user: &str, topic: &str) -> bool {
         !user.is_empty() && !self.verdict(user, Right::Receive, &Subject::Topic(topic.to_owned())).allowed

@@ -13,6 +13,7 @@ use crate::store::temporary::Maker;
 use crate::topic::virtual_topic;
 use postroad_engine_api::Watch;
 use postroad_model::address::{Address, Kind};
+use postroad_model::compatibility::Behaviour;
 use postroad_model::dialect::{self, DEAD_LETTERS, Source};
 use postroad_model::name::queue_pattern_matches;
 use postroad_model::refusal::{Code, Refusal};
@@ -84,6 +85,11 @@ fn check(broker: &Broker, conn: ConnId, spec: &ConsumerSpec, sources: &[Source])
         return Err(Refusal::new(Code::NotSupported, name, text));
     }
     // A wildcard may match no queue yet, and then no part checks these.
+    if broker.storage.state.compatibility.has(Behaviour::WildcardNeedsPermission) {
+        for source in sources.iter().filter(|source| source.is_queue_pattern) {
+            broker.storage.state.check_queue_wildcard(broker.user_of(conn), &source.address.name)?;
+        }
+    }
     let selector = crate::client::consume::parse_selector(spec.selector.as_deref())?;
     broker.check_budget(conn, selector.as_ref())
 }
@@ -256,7 +262,7 @@ pub(crate) fn follow_queues(broker: &mut Broker, queues: &[&Arc<str>]) -> bool {
 pub(crate) fn follow_offers(broker: &mut Broker, queues: &[Arc<str>]) {
     let mut matches = Vec::new();
     for queue in
-        queues.iter().filter(|queue| broker.storage.state.is_name_free(queue) && !queue.starts_with('$'))
+        queues.iter().filter(|queue| broker.storage.state.is_free_for_queue(queue) && !queue.starts_with('$'))
     {
         for (&key, composite) in &broker.clients.composites.all {
             let found = composite.wildcards.iter().find(|(_, it)| queue_pattern_matches(&it.pattern, queue));
