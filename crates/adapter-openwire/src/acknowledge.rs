@@ -116,6 +116,7 @@ fn outcome_of(ack: &MessageAck) -> Result<Option<Settlement>, Fault> {
     Ok(Some(match ack.kind {
         MessageAck::DELIVERED | MessageAck::REDELIVERED => return Ok(None),
         MessageAck::STANDARD | MessageAck::INDIVIDUAL | MessageAck::UNMATCHED => Settlement::Accepted,
+        MessageAck::POISON if is_second_copy(ack) => Settlement::Accepted,
         MessageAck::POISON => {
             let reason = ack.poison_cause.as_ref().map(|Throwable { class, message }| {
                 let text =
@@ -130,6 +131,13 @@ fn outcome_of(ack: &MessageAck) -> Result<Option<Settlement>, Fault> {
         }
         other => return Err(Fault::fatal(format_args!("{other} is no kind of acknowledgement"))),
     }))
+}
+
+/// Whether a `failover:` subscriber drops a publication because it has the message already, as from a send to two of its topics.
+fn is_second_copy(ack: &MessageAck) -> bool {
+    let cause = ack.poison_cause.as_ref().and_then(|cause| cause.message.as_deref());
+    ack.destination.as_ref().is_some_and(|from| from.is_topic)
+        && cause.is_some_and(|cause| cause.starts_with("Suppressing duplicate delivery on connection"))
 }
 
 /// Deliveries as runs of numbers without a gap: the first and the last of each.

@@ -36,6 +36,8 @@ pub struct AdapterConfig {
     pub broker: String,
     /// The queue that `ActiveMQ.DLQ` means.
     pub dead_letter_queue: String,
+    /// Consumers of `ActiveMQ.DLQ` at an ActiveMQ neighbour get this broker's dead letters.
+    pub shares_dead_letters: bool,
     /// Clients may come without a user.
     pub anonymous: bool,
     /// Within how many milliseconds a client must have sent its first frame; `None`: no limit.

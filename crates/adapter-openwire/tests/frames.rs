@@ -34,6 +34,7 @@ fn adapter(conn: u64) -> Adapter {
     let config = AdapterConfig {
         broker: "A".into(),
         dead_letter_queue: "DLQ".into(),
+        shares_dead_letters: false,
         anonymous: true,
         compatibility: postroad_model::compatibility::Compatibility::NEWEST,
         open_timeout_ms: Some(10_000),

@@ -43,7 +43,10 @@ impl Preset {
                 "defaults": { "queue": { "redelivery_delay": "1s", "redelivery_multiplier": 2.0, "max_redelivery_delay": "1m" } },
             }),
             Self::ActiveMq => json!({
-                "broker": { "compatibility": "0.4", "dead_letter_queue": "ActiveMQ.DLQ", "reply_routing": "demand" },
+                "broker": {
+                    "compatibility": "0.4", "dead_letter_queue": "ActiveMQ.DLQ",
+                    "reply_routing": "demand", "dead_letter_routing": "demand",
+                },
                 "auto_create": { "enabled": true, "delete_after": "0s" },
                 "limits": { "max_pending": 1000 },
                 "defaults": {

@@ -56,6 +56,25 @@ pub struct Carried {
     pub counted: u32,
     /// True if the queue that took it from a client recognises repeated message-ids (DUP-11).
     pub known_by_id: bool,
+    /// Why it is a dead letter (DLQ-12).
+    pub failure: Option<Box<Failure>>,
+}
+
+/// The part of a dead letter's header that means the same at every broker.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Failure {
+    /// The code of the reason.
+    pub reason: String,
+    /// The queue or topic that the message was for.
+    pub dest: String,
+    /// The reason in a sentence.
+    pub text: String,
+    /// When it became a dead letter.
+    pub time: WallMs,
+    /// How often it has become one.
+    pub count: u32,
+    /// Its expiry time before that; 0: none.
+    pub expires: WallMs,
 }
 
 /// The description that a broker gives of itself when a link is connected.

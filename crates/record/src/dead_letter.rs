@@ -3,6 +3,7 @@
 
 use postroad_model::id::{EventId, WallMs};
 use postroad_model::refusal::Code;
+use postroad_model::transit::Failure;
 use serde::{Deserialize, Serialize};
 
 /// Why an event lies on a dead-letter queue (DLQ-3).
@@ -60,7 +61,24 @@ pub enum HeaderValue<'a> {
     Time(WallMs),
 }
 
+impl From<&DeadLetter> for Failure {
+    fn from(dead: &DeadLetter) -> Self {
+        let DeadLetter { reason, dest, text, time, count, expires, .. } = dead.clone();
+        Self { reason, dest, text, time, count, expires }
+    }
+}
+
+impl From<Failure> for DeadLetter {
+    fn from(Failure { reason, dest, text, time, count, expires }: Failure) -> Self {
+        let component = Self::OF_PEER.to_owned();
+        Self { reason, dest, component, time, count, text, expires, ..Self::default() }
+    }
+}
+
 impl DeadLetter {
+    /// The component of a dead letter that another broker has made.
+    pub const OF_PEER: &'static str = "peer";
+
     /// ActiveMQ's property `dlqDeliveryFailureCause`. Applications recognise an expired message by ActiveMQ's wording.
     #[must_use]
     pub fn failure_cause(&self) -> String {

@@ -9,7 +9,7 @@ use postroad_engine_api::Transfer;
 use postroad_model::id::{BrokerId, Origin, StoreUid};
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::report::ReportOptions;
-use postroad_model::transit::{Carried, Destination, Transit};
+use postroad_model::transit::{Carried, Destination, Failure, Transit};
 use std::fmt::Display;
 use std::sync::Arc;
 
@@ -25,6 +25,7 @@ mod code {
     pub(super) const CARRIED: u64 = 1;
     pub(super) const TRANSIT: u64 = 2;
     pub(super) const DESTINATION: u64 = 3;
+    pub(super) const FAILURE: u64 = 4;
 }
 
 /// The tag of a delivery.
@@ -79,12 +80,13 @@ impl Latest {
             failed,
             counted,
             known_by_id,
+            failure,
         } = carried;
         let (known, origin) = (self.0.as_ref()?, (*origin)?);
         let is_same = origin.store == known.origin?.store
             && (hops_left, path, archived) == (&known.hops_left, &known.path, &known.archived)
             && (transit, interest_hops) == (&known.transit, &known.interest_hops)
-            && (report, topic) == (&known.report, &known.topic)
+            && (report, topic, failure) == (&known.report, &known.topic, &known.failure)
             && (failed, counted, known_by_id) == (&known.failed, &known.counted, &known.known_by_id);
         is_same.then_some(origin.event)
     }
@@ -153,6 +155,7 @@ impl Encode for Form<'_> {
             failed,
             counted,
             known_by_id,
+            failure,
         } = self.0;
         encode_fields(code::CARRIED, out, |fields| {
             let origin = origin.map(Origin::to_bytes);
@@ -167,8 +170,40 @@ impl Encode for Form<'_> {
             fields.put_unless(failed, &0);
             fields.put_unless(counted, &0);
             fields.put_unless(known_by_id, &false);
+            fields.put_optional(failure.as_deref().map(FailureForm).as_ref());
         });
     }
+}
+
+/// The header of a dead letter.
+struct FailureForm<'a>(&'a Failure);
+
+impl Encode for FailureForm<'_> {
+    fn encode<B: Buffer>(&self, out: &mut B) {
+        let Failure { reason, dest, text, time, count, expires } = self.0;
+        encode_fields(code::FAILURE, out, |fields| {
+            fields.put(reason);
+            fields.put(dest);
+            fields.put(text);
+            fields.put(time);
+            fields.put(count);
+            fields.put(expires);
+        });
+    }
+}
+
+fn read_failure(bytes: &[u8]) -> Result<Box<Failure>, DecodeError> {
+    let (_, mut fields) = Reader::new(bytes).composite()?;
+    let failure = Failure {
+        reason: fields.optional()?.unwrap_or_default(),
+        dest: fields.optional()?.unwrap_or_default(),
+        text: fields.optional()?.unwrap_or_default(),
+        time: fields.optional()?.unwrap_or_default(),
+        count: fields.optional()?.unwrap_or_default(),
+        expires: fields.optional()?.unwrap_or_default(),
+    };
+    fields.finish()?;
+    Ok(Box::new(failure))
 }
 
 /// The facts that neighbouring messages share.
@@ -251,6 +286,7 @@ impl Memory {
             failed: fields.optional()?.unwrap_or_default(),
             counted: fields.optional()?.unwrap_or_default(),
             known_by_id: fields.optional()?.unwrap_or_default(),
+            failure: fields.raw()?.map(read_failure).transpose()?,
         };
         fields.finish()?;
         Ok(carried)
@@ -352,6 +388,17 @@ mod tests {
             failed: every(37).into(),
             counted: every(41).into(),
             known_by_id: every(47) == 1,
+            failure: (every(53) == 1).then(|| {
+                let text = "no time is left".into();
+                Box::new(Failure {
+                    reason: "EXPIRED".into(),
+                    dest: "q".into(),
+                    text,
+                    time: 7,
+                    count: 1,
+                    expires: 5,
+                })
+            }),
         }
     }
 

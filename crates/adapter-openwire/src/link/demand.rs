@@ -57,7 +57,7 @@ pub(crate) fn filter_of(topic: &str) -> String {
 
 fn key_of(destination: &Destination) -> Option<Key> {
     let Destination { name, is_topic, is_temporary } = destination;
-    let is_local = name.starts_with(ADVISORY) || name.starts_with('$') || name == DEAD_LETTERS;
+    let is_local = name.starts_with(ADVISORY) || name.starts_with('$');
     let key =
         || if *is_topic { Key::Topic(filter_of(name).into()) } else { Key::Queue(name.as_str().into()) };
     (!is_temporary && !is_local && (1..=MAX_NAME).contains(&name.len())).then(key)
@@ -251,8 +251,21 @@ impl Demand {
         self.unpublished.extend(matching.cloned().map(Key::Queue));
     }
 
+    /// Whether the neighbour asks for the publications of a topic.
+    pub(super) fn has_subscriber(&self, topic: &str) -> bool {
+        let from_patterns = self.wishes.range(Key::Topic(DOTTED.into())..);
+        let mut patterns = from_patterns.map_while(|(key, _)| match key {
+            Key::Topic(filter) => filter.strip_prefix(DOTTED),
+            _ => None,
+        });
+        self.wishes.contains_key(&Key::Topic(topic.into())) || patterns.any(|pattern| matches(pattern, topic))
+    }
+
     fn wanted(&self, line: &Line, key: &Key) -> Option<Wanted> {
         let is_queue = matches!(key, Key::Queue(_));
+        if is_queue && **key.name() == *DEAD_LETTERS && !line.config.shares_dead_letters {
+            return None;
+        }
         let may_match = is_queue
             && (self.queues.as_ref().is_some_and(|queues| queues.contains(key.name()))
                 || line.network.is_wanted(&Key::Offered(Name::clone(key.name()))))

@@ -319,7 +319,7 @@ impl Link {
     pub(crate) fn effect(&mut self, effect: Effect) -> Result<(), Fault> {
         let line = &mut self.line;
         match effect {
-            Effect::Transfer(transfer) => self.outflows.transfer(line, &transfer),
+            Effect::Transfer(transfer) => self.outflows.transfer(line, &self.demand, &transfer),
             Effect::Published { link, first, last, .. } => self.inflows.taken(line, link, last - first + 1),
             Effect::ProducerCredit { link, limit, .. } => self.inflows.credit(link, limit),
             Effect::FlowOpened { link, producer, answer, credit, .. } => {

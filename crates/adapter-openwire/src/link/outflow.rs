@@ -1,6 +1,7 @@
 //! Messages for ActiveMQ. Each asks for a response, and leaves its queue when that has come.
 
 use super::announce::is_plain;
+use super::demand::Demand;
 use super::inflow::{OF_ORIGIN, TOPICS};
 use super::{Line, PATH, path_of};
 use crate::destination::is_pattern;
@@ -104,7 +105,7 @@ impl Outflows {
         self.unanswered.retain(|_, sent| sent.attach != attach);
     }
 
-    pub(super) fn transfer(&mut self, line: &mut Line, transfer: &Transfer) {
+    pub(super) fn transfer(&mut self, line: &mut Line, demand: &Demand, transfer: &Transfer) {
         let attach = transfer.attach;
         let Some(flow) = self.flows.get_mut(&attach).filter(|flow| flow.refused.is_none()) else { return };
         let delivery = flow.sent;
@@ -114,7 +115,7 @@ impl Outflows {
         flow.sent += 1;
         match destination_of(line, flow, transfer) {
             Ok(Some(to)) => {
-                let (kind, message) = forwarded(line, transfer, &to);
+                let (kind, message) = forwarded(line, demand, transfer, &to);
                 let (command, identity) =
                     (message.head.id, message.id.as_ref().map_or(0, crate::message::identity));
                 if line.frames.push_within(&Structure::Message(kind, Box::new(message)), line.site.max_frame)
@@ -283,7 +284,12 @@ fn destination_of(
 }
 
 /// The message as a network connector sends it.
-fn forwarded(line: &mut Line, transfer: &Transfer, to: &Destination) -> (MessageKind, Message) {
+fn forwarded(
+    line: &mut Line,
+    demand: &Demand,
+    transfer: &Transfer,
+    to: &Destination,
+) -> (MessageKind, Message) {
     let Transfer { durable, priority, ttl_ms, ref carried, .. } = *transfer;
     let delivery = Delivery {
         conn: transfer.conn,
@@ -297,14 +303,27 @@ fn forwarded(line: &mut Line, transfer: &Transfer, to: &Destination) -> (Message
         delivery_count: carried.failed,
         first_acquirer: false,
         settled: false,
-        annotations: Annotations::default(),
+        annotations: Annotations {
+            dead: carried.failure.clone().map(|failure| Box::new((*failure).into())),
+            ..Annotations::default()
+        },
         source: None,
     };
     let (kind, mut message) = delivered(&delivery, to, 0, &line.config);
+    // ActiveMQ copies a publication for its subscribers into the queues of the virtual topic, too. With one id it keeps one copy.
+    let is_first_visit = || !carried.transit.iter().flat_map(|it| &it.path).any(|broker| broker.is_foreign());
+    let is_copied_there = message.original_destination.as_ref().is_some_and(|topic| {
+        topic.is_topic
+            && carried.topic.as_ref() == Some(&topic.name)
+            && !line.site.terms.drops_lower_numbers
+            && is_first_visit()
+            && check(line, topic).is_ok()
+            && demand.has_subscriber(&topic.name)
+    });
     // ActiveMQ confirms and drops a message whose id it knows. A message that comes back to it has a new origin, and a repeat has
     // the old one. Only a publication keeps the id that its producer made: copies of it may come over other ways.
     if let (Some(id), Some(origin)) = (&mut message.id, carried.origin)
-        && (!to.is_topic
+        && (!(to.is_topic || is_copied_there)
             || to.is_temporary
             || !transfer.message.is_single_of_openwire()
             || id.producer.as_ref().is_some_and(|it| it.connection.as_deref() == Some("ID:postroad")))

@@ -63,6 +63,7 @@ pub(super) fn broker(mut table: Table<'_>, config: &mut Config) {
     set(&mut broker.xmitq_permissions, table.boolean("xmitq_permissions"));
     set(&mut broker.arrival_rename, table.word("arrival_rename"));
     set(&mut broker.reply_routing, table.word("reply_routing"));
+    set(&mut broker.dead_letter_routing, table.word("dead_letter_routing"));
     set(&mut broker.has_virtual_topics, table.boolean("virtual_topics"));
     set(&mut broker.retain_topics, patterns(&mut table, "retain_topics", '.', "*", ">"));
     set(&mut broker.max_hops, table.integer("max_hops", 1..=64));

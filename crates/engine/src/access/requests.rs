@@ -12,7 +12,7 @@ use postroad_access::Verdict;
 use postroad_model::address::{Address, Kind};
 use postroad_model::definition::Right::{Browse, Manage, Receive, Send, View};
 use postroad_model::definition::{BridgeSettings, Definition, Noun, PolicySettings, PolicyTarget, Right};
-use postroad_model::inherit::{NAME_PLACEHOLDER, OUTLETS};
+use postroad_model::inherit::{NAME_PLACEHOLDER, OUTLETS, outlet_topic};
 use postroad_model::name::normalise_channel_name;
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::settings::{ChannelSettings, JoinSettings, NamedObjectSettings, QueueSettings};
@@ -170,6 +170,11 @@ impl Operator<'_> {
         outlets.try_for_each(|outlet| {
             let sources = self.parts_of(target, pattern);
             sources.iter().try_for_each(|source| self.need_either(Receive, Browse, source))?;
+            if let Some(topic) = outlet_topic(outlet) {
+                // A name may have slashes and dots, so no narrower filter covers all that `{name}` stands for.
+                let topics = if topic.contains(NAME_PLACEHOLDER) { "#" } else { topic };
+                return self.need(Send, &Subject::Topics(topics.to_owned()));
+            }
             // `{name}` stands for any number of levels, and may be part of one.
             let outlets = match outlet.split_once(NAME_PLACEHOLDER) {
                 Some((before, "")) if before.ends_with('.') && target == PolicyTarget::Queue => {

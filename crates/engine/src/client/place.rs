@@ -329,6 +329,14 @@ impl State {
         !self.queues.contains_key(name) && !self.channels.contains_key(name) && !self.has_definition(name)
     }
 
+    /// Whether the broker may create a queue of this name. The auto-created channel of a topic is not in the way.
+    pub(crate) fn is_free_for_queue(&self, name: &str) -> bool {
+        let is_auto_created = |channel: &StoreKey| self.stores[*channel].made_by == MadeBy::FirstUse;
+        !self.queues.contains_key(name)
+            && self.channels.get(name).is_none_or(is_auto_created)
+            && !self.has_definition(name)
+    }
+
     /// Whether a definition has this name among those of queues (ADR-2).
     pub(crate) fn has_definition(&self, name: &str) -> bool {
         self.other_names > 0 && !matches!(self.object(name), None | Some(Object::Queue))

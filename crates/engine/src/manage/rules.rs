@@ -171,7 +171,9 @@ pub(crate) fn note_dead_letter(storage: &mut Storage) {
 fn matches(state: &State, rule: &Rule, event: &StoredEvent) -> bool {
     let dead = event.extra.as_ref().and_then(|extra| extra.dead.as_ref());
     let was_forbidden = dead.is_some_and(|dead| {
-        [Code::NotAuthorized, Code::ForgedOrigin].iter().any(|code| dead.reason == code.as_str())
+        // The permissions of a peer were not checked for the destination that it names.
+        dead.component == postroad_record::DeadLetter::OF_PEER
+            || [Code::NotAuthorized, Code::ForgedOrigin].iter().any(|code| dead.reason == code.as_str())
     });
     if was_forbidden && rule.settings.follows_destination() {
         // A retry has the broker's rights, so only an operator may decide on it.

@@ -64,7 +64,7 @@ fn why_untaken(state: &State, key: StoreKey, away: &BTreeSet<String>) -> Option<
     if !unreached.is_empty() {
         return Some(format!("no way leads to these brokers with consumers: {}", listed(&unreached)));
     }
-    if !state.is_dead_letter_queue(key)
+    if !state.is_local_dead_letter_queue(key)
         && let Some(reason) = blocked::why_queue_is_blocked(state, name)
     {
         return Some(reason);
@@ -72,9 +72,10 @@ fn why_untaken(state: &State, key: StoreKey, away: &BTreeSet<String>) -> Option<
     // The table forgets a broker that is away, and never hears of a consumer that comes behind a cut.
     let may_cross =
         |link: &Link| link.sends() && link.limits.crossing(DestinationKind::Queue, name) != Crossing::Never;
-    (!away.is_empty() && !state.is_dead_letter_queue(key) && state.links.table.values().any(may_cross)).then(
-        || format!("no known consumer takes them, and these brokers can't be reached: {}", listed(away)),
-    )
+    (!away.is_empty() && !state.is_local_dead_letter_queue(key) && state.links.table.values().any(may_cross))
+        .then(|| {
+            format!("no known consumer takes them, and these brokers can't be reached: {}", listed(away))
+        })
 }
 
 /// The number of messages that no consumer takes, here or at a broker that can be reached.

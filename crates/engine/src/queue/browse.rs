@@ -188,6 +188,7 @@ impl State {
             origin: from.map(|(store, origin)| (self.origin_place(Some(extra)), store, origin.event)),
             topic: extra.topic.clone(),
             sender: extra.sender().map(Into::into),
+            dead: extra.dead.clone(),
             ..Annotations::default()
         }
     }

@@ -200,6 +200,16 @@ impl State {
         Some(heir).filter(|_| !name.is_empty())
     }
 
+    /// The settings of a subscription with wildcards for the dead letters of one topic, whose policies may be narrower than its
+    /// filter. `None`: its stored settings hold.
+    pub(crate) fn settings_for_topic(&self, object: &Object, topic: &str) -> Option<NamedObjectSettings> {
+        let settings: &NamedObjectSettings = &object.settings;
+        settings.topics.as_ref().filter(|topics| !topics.filter.is_empty() && topics.filter != topic)?;
+        let (resolver, heir) = (self.resolver(), self.object_heir(object.store, &object.owner, settings)?);
+        let inheritance = resolver.inheritance_of(heir, settings);
+        Some(resolver.resolve(Heir { name: topic, ..heir }, settings, &inheritance).settings)
+    }
+
     /// Keeps count of the outlets that a store names.
     pub(super) fn count_outlets(&mut self, names: Vec<String>, more: bool) {
         for name in names {
@@ -509,7 +519,7 @@ impl Storage {
             .is_some_and(|it| !it.own.contains("expiry_queue") && it.base != Base::Transit);
         let of_defaults = self.state.settings.defaults.queue.expiry_queue.as_deref();
         let name = store.expiry_queue().filter(|name| is_inherited && Some(*name) != of_defaults);
-        if let Some(name) = name.filter(|name| self.state.is_name_free(name)).map(str::to_owned) {
+        if let Some(name) = name.filter(|name| self.state.is_free_for_queue(name)).map(str::to_owned) {
             self.create_store(&name, StoreDefinition::Queue(QueueSettings::default()), MadeBy::Broker, true);
         }
     }

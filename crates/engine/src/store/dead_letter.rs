@@ -15,9 +15,11 @@ use bytes::Bytes;
 use postroad_model::address::{Address, Kind, Options};
 use postroad_model::definition::Right;
 use postroad_model::id::{EventId, JoinKey, StoreKey};
+use postroad_model::inherit::outlet_topic;
 use postroad_model::message::Incoming;
 use postroad_model::refusal::{Code, Refusal};
-use postroad_model::settings::{QueueSettings, RedeliverySettings};
+use postroad_model::settings::{DeadLetterRouting, QueueSettings, RedeliverySettings};
+use postroad_model::transit::Failure;
 use postroad_record::{DeadLetter, Extra, MadeBy, Record, Removal, StoreDefinition, StoredEvent};
 use postroad_resolver::{Ask, Intent, resolve};
 use std::sync::Arc;
@@ -38,8 +40,8 @@ const fn ends_the_link(code: Code) -> bool {
 }
 
 /// Whether `discard_non_persistent` drops a message that its consumers have failed (POL-11).
-const fn is_dropped(settings: &RedeliverySettings, event: &StoredEvent, code: Code) -> bool {
-    matches!(code, Code::Rejected | Code::MaxAttempts) && !settings.keeps_dead(event.durable)
+const fn is_dropped(settings: &RedeliverySettings, is_persistent: bool, code: Code) -> bool {
+    matches!(code, Code::Rejected | Code::MaxAttempts) && !settings.keeps_dead(is_persistent)
 }
 
 /// Whether an event is a dead letter because its time was over.
@@ -76,10 +78,15 @@ impl Broker {
         let named_object = object.map(|object| object.name.clone());
         // Topics are without number: there the subscription counts as the source.
         let per = if source.is_hidden { named_object.as_deref().unwrap_or(&source.name) } else { &known_as };
-        let target = self.storage.state.dead_letter_target(&queue.settings.redelivery, per);
+        let for_topic = object.and_then(|object| self.storage.state.settings_for_topic(object, &known_as));
+        let redelivery = for_topic.as_ref().map_or(&queue.settings.redelivery, |it| &it.redelivery);
+        let target = self.storage.state.dead_letter_target(redelivery, per);
         let cause = Cause { code, text: text.to_owned(), component, named_object, annotations: None };
-        let is_dropped =
-            store.log.get(id).is_some_and(|it| is_dropped(&queue.settings.redelivery, it.event(), code));
+        let is_durable = object.is_none_or(|object| object.settings.persistent);
+        let is_dropped = store
+            .log
+            .get(id)
+            .is_some_and(|it| is_dropped(redelivery, is_durable && it.event().durable, code));
         if is_dropped || self.dead_letter_copy(key, id, &target, &cause) {
             self.storage.state.count(key, |c| c.dead_lettered_total += 1);
             self.take_out(key, &[id], Removal::DeadLettered);
@@ -105,7 +112,9 @@ impl Broker {
         let annotations = self.storage.state.added_at_reader(key, id).map(|added| added.section.clone());
         let cause = Cause { code, text: text.to_owned(), component, named_object, annotations };
         let entry = self.storage.state.stores[store].log.get(id);
-        let is_dropped = entry.is_some_and(|it| is_dropped(&state.settings.redelivery, it.event(), code));
+        let is_persistent = |event: &StoredEvent| event.durable && state.settings.persistent;
+        let is_dropped =
+            entry.is_some_and(|it| is_dropped(&state.settings.redelivery, is_persistent(it.event()), code));
         if is_dropped || self.dead_letter_copy(store, id, &target, &cause) {
             if let Some(state) = self.storage.state.objects.get_mut(&object) {
                 state.dead_lettered += 1;
@@ -134,12 +143,44 @@ impl Broker {
             Some(to) => to.store.clone(),
             None => self.storage.state.known_as(store, entry.event()).to_string(),
         };
-        let dead_store = self.storage.dead_letter_queue_named(target);
-        if dead_store == key {
-            // A dead letter that fails again stays where it is (DLQ-5).
+        self.dead_letter_to(target, key, &event, &name, cause)
+    }
+
+    /// Sends a dead copy of an event of `source` to the queue or topic that a setting names. False if there is no room.
+    pub(super) fn dead_letter_to(
+        &mut self,
+        outlet: &str,
+        source: StoreKey,
+        event: &StoredEvent,
+        dest: &str,
+        cause: &Cause,
+    ) -> bool {
+        let dead_store = match outlet_topic(outlet) {
+            Some(topic) if self.publish_dead_letter(topic, event, dest, cause) => return true,
+            Some(_) => self.storage.dead_letter_queue(),
+            None => self.storage.dead_letter_queue_named(outlet),
+        };
+        // A dead letter that fails again stays where it is (DLQ-5).
+        dead_store != source && self.store_dead_letter(dead_store, source, event, dest, cause)
+    }
+
+    /// Publishes a dead letter (POL-15). False if the topic refuses it, or if it was a dead letter before: its subscriber
+    /// could fail it for ever.
+    fn publish_dead_letter(&mut self, topic: &str, event: &StoredEvent, dest: &str, cause: &Cause) -> bool {
+        if event.extra.as_ref().is_some_and(|extra| extra.dead.is_some()) || event.report_options().discards()
+        {
             return false;
         }
-        self.store_dead_letter(dead_store, key, &event, &name, cause)
+        let dead = Some(Box::new(self.storage.state.header(event, dest, cause)));
+        let extra = Extra { dead, publisher: Extra::publisher_of(event.sender(), None), ..Extra::default() };
+        let stays_on_disk = self.storage.state.bodies.on_disk(event.body);
+        let facts = Facts { expires: 0, stays_on_disk, ..Facts::of(event) };
+        if let Err(refusal) = hooks::publish_to_topic(self, topic, event.body, &facts, extra, false) {
+            tracing::warn!(topic, error = %refusal, "a topic refuses a dead letter, which goes to the broker's queue");
+            return false;
+        }
+        hooks::Reporter::new(self).failed(event, cause.code);
+        true
     }
 
     /// Stores a dead copy of an event of `source` in `dead_store`, and reports that if its sender asked for it (RPT-4). False
@@ -263,10 +304,14 @@ impl Broker {
     /// if nothing can: then it must stay. What expires again goes to no expiry queue: two of them could be each other's,
     /// and it would never rest (DLQ-5).
     pub(crate) fn dead_letter_removed(&mut self, key: StoreKey, event: &StoredEvent, cause: &Cause) -> bool {
-        let queue = self.storage.state.stores[key].queue();
-        let is_kept = queue.is_none_or(|queue| queue.settings.redelivery.keeps_dead(event.durable));
+        let store = &self.storage.state.stores[key];
+        let is_kept = store.queue().is_none_or(|queue| queue.settings.redelivery.keeps_dead(event.durable));
+        let topic = store.expiry_queue().filter(|it| outlet_topic(it).is_some()).map(str::to_owned);
         if cause.code == Code::Expired && !self.expire_for_subscriptions(key, event, cause) {
             return false;
+        } else if let Some(topic) = topic.filter(|_| cause.code == Code::Expired && is_kept) {
+            let dest = self.storage.state.stores[key].name.to_string();
+            return self.dead_letter_to(&topic, key, event, &dest, cause);
         } else if self.storage.state.stores[key].made_by == MadeBy::Transit {
             hooks::make_expiry_queue(&mut self.storage, key);
         } else if cause.code == Code::Expired && is_kept && !has_expired_before(event) {
@@ -368,11 +413,11 @@ impl Broker {
 
 impl Storage {
     /// The dead-letter queue of this name, made now if it is not there (AK-8: one always exists).
-    pub(super) fn dead_letter_queue_named(&mut self, name: &str) -> StoreKey {
+    fn dead_letter_queue_named(&mut self, name: &str) -> StoreKey {
         if let Some(&key) = self.state.queues.get(name) {
             return key;
         }
-        if self.state.is_name_free(name) {
+        if self.state.is_free_for_queue(name) {
             let definition = StoreDefinition::Queue(QueueSettings::default());
             return self.create_store(name, definition, MadeBy::Broker, true);
         }
@@ -485,17 +530,29 @@ impl State {
             address: None,
             component: cause.component.clone(),
             time: self.now.wall,
-            count: before.map_or(0, |dead| dead.count) + 1,
+            count: before.map_or(0, |dead| dead.count).saturating_add(1),
             text: cut_short(&cause.text),
             expires: event.expires,
         }
     }
 
-    /// Whether a queue is the broker's dead-letter queue, or that of one source.
-    pub(crate) fn is_dead_letter_queue(&self, key: StoreKey) -> bool {
+    /// The header of a dead letter that a peer brings, within the limits of those made here.
+    pub(crate) fn header_of_peer(&self, failure: Failure) -> Option<Box<DeadLetter>> {
+        let is_sound = failure.reason.len() <= MAX_TEXT && failure.dest.len() <= MAX_ADDRESS;
+        let failure = Failure { text: cut_short(&failure.text), ..failure };
+        (is_sound && self.shares_dead_letters()).then(|| Box::new(failure.into()))
+    }
+
+    /// Whether dead letters go to consumers at other brokers (DLQ-12).
+    pub(crate) fn shares_dead_letters(&self) -> bool {
+        self.settings.dead_letter_routing == DeadLetterRouting::Demand
+    }
+
+    /// Whether a queue is the broker's dead-letter queue, or that of one source, and other brokers are not told of it.
+    pub(crate) fn is_local_dead_letter_queue(&self, key: StoreKey) -> bool {
         let name =
             self.store(key).and_then(|store| store.name.strip_prefix(&*self.settings.dead_letter_queue));
-        name.is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
+        !self.shares_dead_letters() && name.is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
     }
 
     /// Whether a store is named as the dead event store of another. The name alone does not say it: a queue may share it

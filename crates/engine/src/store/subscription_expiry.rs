@@ -18,21 +18,18 @@ impl Broker {
         cause: &Cause,
     ) -> bool {
         let state = &self.storage.state;
-        let owing = state.owing(key, event).into_iter();
-        let keeping = owing.filter(|object| {
-            object.settings.persistent && object.settings.redelivery.keeps_dead(event.durable)
-        });
-        let targets: BTreeMap<String, String> = keeping
-            .filter_map(|object| Some((object.settings.expiry_queue.clone()?, object.name.clone())))
-            .collect();
-        if targets.is_empty() {
-            return true;
-        }
         let topic = state.known_as(&state.stores[key], event);
-        targets.into_iter().all(|(queue, subscription)| {
+        let outlet_of = |object: &Object| {
+            let for_topic = state.settings_for_topic(object, &topic);
+            let settings = for_topic.as_ref().unwrap_or(&object.settings);
+            let is_kept = settings.persistent && settings.redelivery.keeps_dead(event.durable);
+            if is_kept { Some((settings.expiry_queue.clone()?, object.name.clone())) } else { None }
+        };
+        let targets: BTreeMap<String, String> =
+            state.owing(key, event).into_iter().filter_map(outlet_of).collect();
+        targets.into_iter().all(|(outlet, subscription)| {
             let cause = Cause { named_object: Some(subscription), ..cause.clone() };
-            let queue = self.storage.dead_letter_queue_named(&queue);
-            self.store_dead_letter(queue, key, event, &topic, &cause)
+            self.dead_letter_to(&outlet, key, event, &topic, &cause)
         })
     }
 }

@@ -240,7 +240,8 @@ impl<'o> Importer<'o> {
             };
             self.reading.attribute(broker, "persistent", Fate::Taken, note);
         }
-        self.out.table(Head::Broker).set("dead_letter_queue", DEAD_LETTERS).set("reply_routing", "demand");
+        let settings = self.out.table(Head::Broker).set("dead_letter_queue", DEAD_LETTERS);
+        settings.set("reply_routing", "demand").set("dead_letter_routing", "demand");
         self.policies(broker);
         self.virtual_topics(broker);
         self.find_composite_queues(broker);

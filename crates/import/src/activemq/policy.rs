@@ -10,6 +10,7 @@ use postroad_model::definition::{PolicySettings, PolicyTarget};
 use postroad_model::fields::Settings;
 use postroad_model::inherit::NAME_PLACEHOLDER;
 use postroad_model::name::check_queue_name;
+use postroad_model::refusal::Refusal;
 use postroad_model::settings::QueueSettings;
 
 /// Attributes of `policyEntry` that become nothing.
@@ -90,14 +91,22 @@ const MOST_AWAITED: u32 = 1_000;
 const PLAIN_DISPATCH: [&str; 3] =
     ["roundRobinDispatchPolicy", "simpleDispatchPolicy", "strictOrderDispatchPolicy"];
 
+/// Attributes of an individual strategy that are left when those for its entry's kind of destination are read.
+const OF_OTHER_KIND: &[Known] = &[(
+    &[
+        "queuePrefix",
+        "queueSuffix",
+        "topicPrefix",
+        "topicSuffix",
+        "useQueueForQueueMessages",
+        "useQueueForTopicMessages",
+    ],
+    Fate::Needless,
+    "the entry is for the other kind of destination",
+)];
+
 /// Attributes of dead-letter strategies that become nothing.
 const STRATEGY: &[Known] = &[
-    (&["useQueueForQueueMessages", "useQueueForTopicMessages"], Fate::Needless, "dead letters are in queues"),
-    (
-        &["queuePrefix", "queueSuffix", "topicPrefix", "topicSuffix"],
-        Fate::Needless,
-        "the entry is for the other kind of destination",
-    ),
     (&["enableAudit", "maxAuditDepth", "maxProducersToAudit"], Fate::Needless, ""),
     (&["expiration"], Fate::Missing, "dead letters do not expire"),
 ];
@@ -130,13 +139,7 @@ impl Importer<'_> {
             let note = format!("the entry in line {} counts for all queues", self.reading.line(*entry));
             rest.iter().for_each(|other| self.reading.whole(*other, Fate::Missing, &note));
             if tag_of_parent(*entry) == "defaultEntry" {
-                // A default entry counts for topics, too. The names of individual queues differ there.
-                let mut settings = self.queue_base.clone();
-                for name in [&mut settings.expiry_queue, &mut settings.redelivery.dead_letter_queue] {
-                    *name =
-                        name.as_ref().map(|name| name.replace("ActiveMQ.DLQ.Queue.", "ActiveMQ.DLQ.Topic."));
-                }
-                self.topic_policies.insert(ALL_TOPICS.to_owned(), settings);
+                self.default_entry_for_topics(*entry);
             }
             self.move_placeholders_to_policy();
         }
@@ -284,6 +287,10 @@ impl Importer<'_> {
                     "discard_non_persistent",
                 );
             }
+            // A default entry is read again for topics.
+            if block.parent_element().is_none_or(|entry| tag_of_parent(entry) != "defaultEntry") {
+                self.reading.known(strategy, OF_OTHER_KIND);
+            }
             self.reading.known(strategy, STRATEGY);
         }
     }
@@ -294,15 +301,8 @@ impl Importer<'_> {
         is_queue: bool,
         settings: &mut QueueSettings,
     ) {
-        let (affixes, usual) = match is_queue {
-            true => (["queuePrefix", "queueSuffix"], "ActiveMQ.DLQ.Queue."),
-            false => (["topicPrefix", "topicSuffix"], "ActiveMQ.DLQ.Topic."),
-        };
-        let [prefix, suffix] = affixes.map(|name| self.reading.text(strategy, name));
-        let (prefix, suffix) = (prefix.as_deref().unwrap_or(usual), suffix.unwrap_or_default());
-        let name = format!("{prefix}{NAME_PLACEHOLDER}{suffix}");
-        let (fate, note) = match check_queue_name(&format!("{prefix}x{suffix}")) {
-            Ok(()) => {
+        let (fate, note) = match self.individual_outlet(strategy, is_queue) {
+            Ok(name) => {
                 settings.redelivery.dead_letter_queue = Some(name.clone());
                 settings.expiry_queue = Some(name.clone());
                 (Fate::Taken, format!("dead_letter_queue = \"{name}\""))
@@ -310,7 +310,31 @@ impl Importer<'_> {
             Err(refusal) => (Fate::Missing, refusal.message),
         };
         self.reading.note(strategy, fate, &note);
-        affixes.into_iter().for_each(|affix| self.reading.attribute(strategy, affix, fate, &note));
+        for attribute in individual_attributes(is_queue) {
+            self.reading.attribute(strategy, attribute, fate, &note);
+        }
+    }
+
+    /// The dead-letter queue or topic that an individual strategy gives to queues, or to topics.
+    fn individual_outlet(&mut self, strategy: Element<'_>, is_queue: bool) -> Result<String, Refusal> {
+        let [prefix, suffix, use_queue] = individual_attributes(is_queue);
+        let usual = if is_queue { "ActiveMQ.DLQ.Queue." } else { "ActiveMQ.DLQ.Topic." };
+        let prefix = self.reading.text(strategy, prefix).unwrap_or_else(|| usual.to_owned());
+        let suffix = self.reading.text(strategy, suffix).unwrap_or_default();
+        let scheme = if self.reading.flag(strategy, use_queue) == Some(false) { "topic://" } else { "" };
+        check_queue_name(&format!("{prefix}x{suffix}"))?;
+        Ok(format!("{scheme}{prefix}{NAME_PLACEHOLDER}{suffix}"))
+    }
+
+    /// Gives topics the dead-letter settings of the default entry, which counts for them too.
+    fn default_entry_for_topics(&mut self, entry: Element<'_>) {
+        let mut settings = self.queue_base.clone();
+        if let Some(strategy) = entry.descendants().find(|it| tag(*it) == "individualDeadLetterStrategy") {
+            let keeps_expired = settings.expiry_queue.is_some();
+            self.individual_dead_letters(strategy, false, &mut settings);
+            settings.expiry_queue.take_if(|_| !keeps_expired);
+        }
+        self.topic_policies.insert(ALL_TOPICS.to_owned(), settings);
     }
 
     fn shared_dead_letters(&mut self, strategy: Element<'_>, settings: &mut QueueSettings) {
@@ -327,6 +351,15 @@ impl Importer<'_> {
             }
             self.reading.whole(holder, Fate::Taken, "dead_letter_queue and expiry_queue");
         }
+    }
+}
+
+/// The prefix, the suffix and the switch of an individual strategy for one kind of destination.
+const fn individual_attributes(is_queue: bool) -> [&'static str; 3] {
+    if is_queue {
+        ["queuePrefix", "queueSuffix", "useQueueForQueueMessages"]
+    } else {
+        ["topicPrefix", "topicSuffix", "useQueueForTopicMessages"]
     }
 }
 

@@ -114,6 +114,7 @@ const CONFIG: &str = r##"[broker]
 name = "b1"
 dead_letter_queue = "ActiveMQ.DLQ"
 reply_routing = "demand"
+dead_letter_routing = "demand"
 compatibility = "0.4"
 
 [[listener]]

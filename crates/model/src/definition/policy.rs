@@ -2,7 +2,7 @@
 
 use super::Noun;
 use crate::fields::{Described, Fault, Field, Fields, Kind, Members, Settings, merge_held};
-use crate::inherit::{Inherits, NAME_PLACEHOLDER, OUTLETS};
+use crate::inherit::{Inherits, NAME_PLACEHOLDER, OUTLETS, outlet_name};
 use crate::name::{MAX_NAME_BYTES, check_queue_name, is_in_queue_names, shorten};
 use crate::settings::{ChannelSettings, NamedObjectSettings, QueueSettings};
 use postroad_topics::DOTTED;
@@ -116,8 +116,9 @@ impl PolicySettings {
 }
 
 fn bad_outlet(setting: &str, name: &str) -> Option<Fault> {
-    let refusal =
-        check_queue_name(&name.replace(NAME_PLACEHOLDER, "x")).err().filter(|_| !name.is_empty())?;
+    let refusal = check_queue_name(&outlet_name(setting, name).replace(NAME_PLACEHOLDER, "x"))
+        .err()
+        .filter(|_| !name.is_empty())?;
     let advice = format!("write a name, in which {NAME_PLACEHOLDER} stands for the matching destination");
     Some(Fault::new(setting, format!("can't be '{}'", shorten(name)), advice).with_code(refusal.code))
 }

@@ -24,6 +24,18 @@ pub const OUTLETS: [&str; 3] = ["dead_event_store", "dead_letter_queue", "expiry
 /// The member of held settings that has their [`Inheritance`].
 pub const INHERITANCE: &str = "inheritance";
 
+/// The topic in a `dead_letter_queue` or `expiry_queue` that a policy has written as `topic://NAME` (POL-15).
+#[must_use]
+pub fn outlet_topic(outlet: &str) -> Option<&str> {
+    outlet.strip_prefix("topic://")
+}
+
+/// The name in a policy's value for one of the [`OUTLETS`]. Such a topic has a name that a queue could have.
+#[must_use]
+pub fn outlet_name<'a>(setting: &str, outlet: &'a str) -> &'a str {
+    outlet_topic(outlet).filter(|_| setting != "dead_event_store").unwrap_or(outlet)
+}
+
 /// The fields of [`RedeliverySettings`].
 const REDELIVERY: [&str; 10] = [
     "dead_letter_per_source",
@@ -317,7 +329,11 @@ fn expand(setting: &str, value: &Value, name: &str) -> Value {
         Some("") => Value::Null,
         Some(text) if OUTLETS.contains(&setting) => {
             let outlet = text.replace(NAME_PLACEHOLDER, name);
-            if outlet != name && check_queue_name(&outlet).is_ok() { outlet.into() } else { Value::Null }
+            if outlet != name && check_queue_name(outlet_name(setting, &outlet)).is_ok() {
+                outlet.into()
+            } else {
+                Value::Null
+            }
         }
         _ => value.clone(),
     }

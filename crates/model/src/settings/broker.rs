@@ -83,6 +83,17 @@ pub enum ReplyRouting {
     Demand,
 }
 
+/// Whether dead letters cross links (DLQ-12).
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum DeadLetterRouting {
+    /// Each broker keeps its own.
+    #[default]
+    Local,
+    /// They go to the consumers of their queue at any broker, as in ActiveMQ.
+    Demand,
+}
+
 /// Brokers that share channels: events go to each member that has subscribers, without any switch.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -141,6 +152,8 @@ pub struct BrokerSettings {
     pub arrival_rename: ArrivalRename,
     /// Where replies to requests of this broker's clients go.
     pub reply_routing: ReplyRouting,
+    /// Whether dead letters go to consumers at other brokers.
+    pub dead_letter_routing: DeadLetterRouting,
     /// Whether any queue gets publications because of its name.
     pub has_virtual_topics: bool,
     /// The rules for that; the first one that covers a queue counts (VT-1).
@@ -253,6 +266,7 @@ impl Default for BrokerSettings {
             routing: Routing::default(),
             arrival_rename: ArrivalRename::default(),
             reply_routing: ReplyRouting::default(),
+            dead_letter_routing: DeadLetterRouting::default(),
             has_virtual_topics: true,
             virtual_topics: Vec::new(),
             retain_topics: Vec::new(),

@@ -18,7 +18,8 @@ mod users;
 mod virtual_topic;
 
 pub use broker::{
-    ArrivalRename, BrokerSettings, Changes, Defaults, InterestRule, ReplyRouting, Routing, UnknownKind, Zone,
+    ArrivalRename, BrokerSettings, Changes, DeadLetterRouting, Defaults, InterestRule, ReplyRouting, Routing,
+    UnknownKind, Zone,
 };
 pub use channel::{ChannelSettings, InterestFilter, PublishKey, Replay, Retention};
 pub use dead_letters::{DeadLetterAction, DeadLetterRule};

@@ -181,6 +181,8 @@ fn openwire_config(config: &Config) -> openwire::AdapterConfig {
     openwire::AdapterConfig {
         broker: broker.name.clone(),
         dead_letter_queue: dead_letter_queue(config).to_owned(),
+        shares_dead_letters: config.broker.dead_letter_routing
+            == postroad_model::settings::DeadLetterRouting::Demand,
         compatibility: config.broker.compatibility.unwrap_or_default(),
         anonymous,
         open_timeout_ms,

@@ -861,6 +861,7 @@ fn arriving_event(
         message_id,
         publisher: Extra::publisher_of(state.neighbour_user(conn), None),
         topic: carried.topic.map(|name| state.topics.abroad.inward(&name)),
+        dead: carried.failure.and_then(|failure| state.header_of_peer(*failure)),
         transit,
         ..Extra::default()
     };

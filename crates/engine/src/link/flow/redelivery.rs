@@ -1,14 +1,12 @@
 //! The redelivery settings of a queue hold where its messages are consumed (NET-1105), unless somebody has chosen others there.
 
-use crate::access::Subject;
 use crate::command::ConnId;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
 use postroad_model::compatibility::Behaviour;
-use postroad_model::definition::{DestinationKind, topics_of_queue};
+use postroad_model::definition::topics_of_queue;
 use postroad_model::id::{StoreKey, WallMs};
-use postroad_model::name::check_queue_name;
 use postroad_model::settings::RedeliverySettings;
 use postroad_model::transit::QueueTraits;
 use postroad_record::{MadeBy, Record, StoreDefinition};
@@ -45,13 +43,7 @@ pub(super) fn told_by(state: &State, queue: &Store) -> Option<String> {
 /// The settings of a neighbour, without dead-letter queues to which it may bring nothing.
 fn read(state: &State, conn: ConnId, queue: &str, text: &str) -> Option<Told> {
     let Told { as_of, mut settings } = serde_json::from_str(text).ok()?;
-    let may_fill = |name: &String| {
-        name != queue
-            && check_queue_name(name).is_ok()
-            && state.check_bringing(conn, &Subject::Queue(name.clone())).is_ok()
-            && state.filters_let_in(conn, DestinationKind::Queue, name)
-    };
-    settings.dead_letter_queue = settings.dead_letter_queue.filter(may_fill);
+    settings.dead_letter_queue.take_if(|outlet| !super::transit::may_fill(state, conn, queue, outlet));
     let is_sound = (settings.max_delivery_attempts == -1 || settings.max_delivery_attempts > 0)
         && settings.redelivery_multiplier >= 0.0
         && (0.0..=1.0).contains(&settings.redelivery_spread);

@@ -242,6 +242,11 @@ impl<'a> Giver<'a> {
                 known_by_id: extra.message_id.is_some()
                     && state.compatibility.has(Behaviour::NetworkDedupe)
                     && (!store.is_transmission() || home::is_returning(&extra.path)),
+                failure: extra
+                    .dead
+                    .as_deref()
+                    .filter(|_| state.shares_dead_letters())
+                    .map(|it| Box::new(it.into())),
             },
         };
         if let Some(user) = state.neighbour_user(self.line.conn) {

@@ -5,11 +5,13 @@ use crate::access::Subject;
 use crate::command::ConnId;
 use crate::link::flow::redelivery;
 use crate::state::State;
+use crate::state::inherit::POLICY_LEVEL;
 use crate::storage::Storage;
 use crate::store::Store;
 use crate::topic::network;
 use postroad_model::definition::{DestinationKind, topics_of_queue};
 use postroad_model::id::StoreKey;
+use postroad_model::inherit::outlet_topic;
 use postroad_model::name::check_queue_name;
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::settings::{Divert, QueueSettings, Reroute, StoreType};
@@ -56,16 +58,23 @@ fn settings_for(state: &State, traits: &QueueTraits) -> QueueSettings {
 /// Whether this broker has no queue of this name for its own clients, and may have one for messages in transit. The channel that first
 /// use has made for a topic is not in the way.
 pub(crate) fn passes_through(state: &State, name: &str) -> bool {
-    let made_by = |key: &StoreKey| state.stores[*key].made_by;
     match state.queues.get(name) {
-        Some(queue) => made_by(queue) == MadeBy::Transit,
-        None => {
-            let is_free = state.channels.get(name).is_none_or(|channel| made_by(channel) == MadeBy::FirstUse);
-            is_free
-                && !state.has_definition(name)
-                && (!name.starts_with('$') || topics_of_queue(name).is_some())
-        }
+        Some(queue) => state.stores[*queue].made_by == MadeBy::Transit,
+        None => state.is_free_for_queue(name) && (!name.starts_with('$') || topics_of_queue(name).is_some()),
     }
+}
+
+/// Whether a neighbour may name this queue or topic for the dead letters of a queue.
+pub(super) fn may_fill(state: &State, conn: ConnId, queue: &str, outlet: &str) -> bool {
+    let (kind, subject, name) = match outlet_topic(outlet) {
+        Some(topic) => (DestinationKind::Topic, Subject::Topic(topic.to_owned()), topic),
+        None => (DestinationKind::Queue, Subject::Queue(outlet.to_owned()), outlet),
+    };
+    outlet != queue
+        && check_queue_name(name).is_ok()
+        && (kind == DestinationKind::Queue || state.level >= POLICY_LEVEL)
+        && state.check_bringing(conn, &subject).is_ok()
+        && state.filters_let_in(conn, kind, name)
 }
 
 /// The queue for the messages in transit that a neighbour brings.
@@ -76,12 +85,8 @@ pub(crate) fn queue_for(
     traits: &QueueTraits,
 ) -> Result<StoreKey, Refusal> {
     let state = &storage.state;
-    let check = |name: &str| state.check_bringing(conn, &Subject::Queue(name.to_owned()));
-    check(name)?;
-    let passes =
-        |queue: &str| check(queue).is_ok() && state.filters_let_in(conn, DestinationKind::Queue, queue);
-    let may_fill = |queue: &String| queue != name && check_queue_name(queue).is_ok() && passes(queue);
-    let expiry_queue = traits.expiry_queue.clone().filter(may_fill);
+    state.check_bringing(conn, &Subject::Queue(name.to_owned()))?;
+    let expiry_queue = traits.expiry_queue.clone().filter(|outlet| may_fill(state, conn, name, outlet));
     let settings = settings_for(state, &QueueTraits { expiry_queue, ..traits.clone() });
     let Some(&store) = state.queues.get(name) else { return make(storage, name, settings) };
     let queue = &state.stores[store];
@@ -97,7 +102,8 @@ pub(crate) fn queue_for(
 
 /// A message expires in transit. Its expiry queue is shared like any other, so it may only pass through here as well.
 pub(crate) fn make_expiry_queue(storage: &mut Storage, key: StoreKey) {
-    let name = storage.state.stores[key].expiry_queue().filter(|name| storage.state.is_name_free(name));
+    let is_missing = |name: &&str| outlet_topic(name).is_none() && storage.state.is_free_for_queue(name);
+    let name = storage.state.stores[key].expiry_queue().filter(is_missing);
     let Some(name) = name.map(str::to_owned) else { return };
     if let Err(refusal) = make(storage, &name, settings_for(&storage.state, &QueueTraits::default())) {
         tracing::debug!(%refusal, "an expiry queue can't be made: the dead-letter queue takes its messages");

@@ -82,8 +82,9 @@ pub(crate) fn review(broker: &mut Broker, name: &Arc<str>) {
 /// The queue of this name, if it exists and can be shared.
 fn queue_named(state: &State, name: &str) -> Option<StoreKey> {
     // Each broker's dead letters stay with it, so their consumers need no owner.
-    let is_shared =
-        |key: &StoreKey| demand::is_public_queue(&state.stores[*key]) && !state.is_dead_letter_queue(*key);
+    let is_shared = |key: &StoreKey| {
+        demand::is_public_queue(&state.stores[*key]) && !state.is_local_dead_letter_queue(*key)
+    };
     state.queues.get(name).copied().filter(is_shared)
 }
 

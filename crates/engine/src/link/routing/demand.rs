@@ -156,7 +156,7 @@ pub(super) fn tell_demand(broker: &mut Broker) {
 
 /// The demand of a queue's consumers; `None` without any.
 fn wanted(broker: &Broker, key: StoreKey) -> Option<Wanted> {
-    if broker.storage.state.is_dead_letter_queue(key) {
+    if broker.storage.state.is_local_dead_letter_queue(key) {
         // All brokers have one of that name, and those of earlier versions would send their dead letters here.
         return None;
     }

@@ -151,6 +151,7 @@ pub(super) fn begin_anew(broker: &mut Broker, key: StoreKey, id: EventId) {
         publisher: Extra::publisher_of(event.sender(), None),
         report: before.report,
         message_id: before.message_id,
+        dead: before.dead,
         ..Extra::default()
     };
     broker.storage.prove_identity(key);

@@ -153,7 +153,11 @@ pub(crate) fn stays(
         return has_copy.then_some(Stays::OwnCopy);
     }
     // An expiry queue is an ordinary one, and a link's `static` takes all of a queue.
-    if extra.dead.is_some() && !has_expired_before(event) && from.always_over.is_none() {
+    if extra.dead.is_some()
+        && !state.shares_dead_letters()
+        && !has_expired_before(event)
+        && from.always_over.is_none()
+    {
         return Some(Stays::DeadLetter);
     }
     let source = state.stores.of_identity(*extra.path.last()?)?;

@@ -113,10 +113,9 @@ fn announce(broker: &mut Broker) {
 
 /// Offers a queue while its messages can reach a broker with a matching wildcard.
 fn offer(state: &mut State, queue: Arc<str>) {
-    let is_shared = state
-        .queues
-        .get(&queue)
-        .is_some_and(|key| demand::is_public_queue(&state.stores[*key]) && !state.is_dead_letter_queue(*key));
+    let is_shared = state.queues.get(&queue).is_some_and(|key| {
+        demand::is_public_queue(&state.stores[*key]) && !state.is_local_dead_letter_queue(*key)
+    });
     let patterns = state.links.wildcards.remote.iter().filter(|it| queue_pattern_matches(it, &queue));
     let patterns: Vec<Key> = patterns.cloned().map(Key::QueuePattern).collect();
     let of = Key::Queue(Arc::clone(&queue));
