@@ -4,6 +4,7 @@ import contextlib
 import functools
 import pathlib
 import queue
+import re
 import socket
 import struct
 import subprocess
@@ -49,6 +50,20 @@ def connector(port, name="NC", inside="", retry_ms=200, place="tcp://127.0.0.1",
     written = "".join(f' {key}="{value}"' for key, value in attributes.items())
     uri = f"static:({place}:{port})?initialReconnectDelay={retry_ms}&amp;useExponentialBackOff=false"
     return f'<networkConnector name="{name}" uri="{uri}"{written}>{inside}</networkConnector>'
+
+
+def complete_logins(config: str, folder: pathlib.Path, password: str, links: dict[str, str], neighbours: list[str]) -> str:
+    """The manual's steps for the credentials in an imported file. Peers log in as `bridge`; `links` has the peer of each link."""
+    for name in re.findall(r'password_file = "(.*?)"', config):
+        (folder / name).parent.mkdir(exist_ok=True)
+        (folder / name).write_text(password)
+    if "[[user]]" not in config:
+        return config
+    for link, peer in links.items():
+        config = config.replace(f'name = "{link}"\n', f'name = "{link}"\nto = "{peer}"\n')
+    config = re.sub(r"(?m)^(link|brokers) = .*\n", "", config)
+    config = config.replace('name = "bridge"\n', f'name = "bridge"\nlink = true\nbrokers = {neighbours}\n')
+    return config.replace('"operators"', '"admin"')
 
 
 class ActiveMq:

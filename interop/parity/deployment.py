@@ -1,12 +1,12 @@
 """The brokers of one run: ActiveMQ, or Postroad imported from the same file."""
 
 import os
-import re
 import subprocess
 import threading
 
 from harness import Broker
 from scenario import PASSWORD
+from sites import complete_logins
 
 # The harness hands out ports from one iterator.
 PORTS = threading.Lock()
@@ -37,22 +37,9 @@ class Site:
         imported = self.postroad.cli("import", "activemq", self.file, "--neighbours", "activemq" if deployment == "mixed" else "postroad")
         assert imported.returncode == 0, imported.stderr
         config = imported.stdout.replace("127.0.0.1:8161", f"127.0.0.1:{self.postroad.http_port}")
-        config = self._complete_logins(config, callees, neighbours)
+        links = {f"{self.name}to{site.name}": site.name for site in callees}
+        config = complete_logins(config, self.folder, PASSWORD, links, [site.name for site in neighbours])
         self.postroad.config.write_text(config + '\n[storage]\nsegment_size = "8MiB"\n')
-
-    def _complete_logins(self, config, callees, neighbours):
-        """The steps under "Logins" in docs/moving.md."""
-        for name in re.findall(r'password_file = "(.*?)"', config):
-            (self.folder / name).parent.mkdir(exist_ok=True)
-            (self.folder / name).write_text(PASSWORD)
-        if "[[user]]" not in config:
-            return config
-        for site in callees:
-            line = f'name = "{self.name}to{site.name}"\n'
-            config = config.replace(line, f'{line}to = "{site.name}"\n')
-        config = re.sub(r"(?m)^(link|brokers) = .*\n", "", config)
-        config = config.replace('name = "bridge"\n', f'name = "bridge"\nlink = true\nbrokers = {[site.name for site in neighbours]}\n')
-        return config.replace('"operators"', '"admin"')
 
     def start(self):
         if self.is_postroad:
@@ -92,6 +79,8 @@ class Site:
     def _drain(self):
         url = f"http://127.0.0.1:{self.postroad.http_port}"
         command = [self.postroad.program, "drain", "activemq", f"tcp://127.0.0.1:{self.drain_port}", "--url", url]
+        if (scheduler := self.folder / self.name / "scheduler").exists():
+            command += ["--scheduler-dir", scheduler]
         if "[[user]]" in self.postroad.config.read_text():
             command += ["--from-user", "operator", "--user", "operator", "--password", PASSWORD]
         environment = {**os.environ, "ACTIVEMQ_PASSWORD": PASSWORD}

@@ -1,28 +1,33 @@
-"""The features that the generator combines. `cargo xtask parity` uses all of them, and CI those of `AGREED`."""
+"""The features that the generator combines."""
 
-# Postroad and ActiveMQ agree on these.
-AGREED = [
+ALL = [
     "authorization",
     "batches",
+    "broker-switches",
     "browsers",
     "competing-consumers",
     "composite-destinations",
+    "connector-switches",
     "connector-tuning",
     "consumer-per-attempt",
     "dead-letter-selectors",
+    "dead-letters-over-links",
     "delay",
     "delay-with-ttl",
     "durable-subscriptions",
     "exclusive-consumers",
     "expiry",
+    "expiry-in-migration",
     "flow-control",
     "forwarding",
     "groups",
+    "individual-dead-letter-queues",
     "last-image",
     "late-replies",
     "link-filters",
     "migration",
     "network",
+    "non-durable-dead-letters",
     "non-persistent",
     "non-persistent-dead-letters",
     "pattern-policies",
@@ -47,19 +52,7 @@ AGREED = [
     "virtual-topic-permissions",
     "virtual-topics",
     "virtual-topics-across-sites",
+    "wildcard-permissions",
     "wildcard-queues-in-networks",
     "wildcards",
 ]
-
-# These show faults that are not fixed yet, and their seeds fail. Move a feature to `AGREED` with its fix.
-OPEN = [
-    "broker-switches",
-    "connector-switches",
-    "dead-letters-over-links",
-    "expiry-in-migration",
-    "individual-dead-letter-queues",
-    "non-durable-dead-letters",
-    "wildcard-permissions",
-]
-
-ALL = sorted(AGREED + OPEN)

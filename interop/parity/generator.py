@@ -354,7 +354,11 @@ class Application:
             strategy = f"{self.policy()}/deadLetterStrategy/individualDeadLetterStrategy"
             generator.set_some(strategy, attributes.INDIVIDUAL_DEAD_LETTERS)
             prefixes = ["DLQ.", "ActiveMQ.DLQ.", f"ActiveMQ.DLQ.{self.kind.title()}."]
-            generator.dead_letter_queues.update(prefix + self.store + suffix for prefix in prefixes for suffix in ("", ".dead"))
+            names = [prefix + self.store + suffix for prefix in prefixes for suffix in ("", ".dead")]
+            generator.dead_letter_queues.update(names)
+            # ActiveMQ publishes expired messages during a drain, when no subscriber is connected.
+            if not generator.migrates:
+                self.add("subscribe", "subscribe", self.consumer_site, {"from": "topic://" + ",".join(names), "unordered": True})
             self.set(strategy, f"processExpired='{self.pick('true', 'false')}'")
         elif self.kind == "queue" and self.uses("shared-dead-letter-queue"):
             strategy = f"{self.policy()}/deadLetterStrategy/sharedDeadLetterStrategy"
@@ -362,7 +366,10 @@ class Application:
             self.set(strategy, "processExpired='true'")
             generator.dead_letter_queues.add(f"DEAD.{self.name}")
             if generator.is_network and self.uses("dead-letters-over-links", 1):
-                self.add("select dead", "subscribe", generator.site(), {"from": f"DEAD.{self.name}", "unordered": True})
+                # ActiveMQ strands a dead letter whose consumer is at a broker that the message has passed.
+                passed = range(self.producer_site, self.consumer_site, 1 if self.producer_site < self.consumer_site else -1)
+                site = generator.site()
+                self.add("select dead", "subscribe", self.consumer_site if site in passed else site, {"from": f"DEAD.{self.name}", "unordered": True})
             elif generator.is_network:
                 self.set(f"{CONNECTOR}/excludedDestinations", "<queue physicalName='DEAD.>'/>")
         elif not generator.is_network and self.uses("dead-letter-selectors", 1):

@@ -10,7 +10,7 @@ import traceback
 from concurrent.futures import ThreadPoolExecutor
 
 from driver import Driver
-from features import AGREED, ALL
+from features import ALL
 from generator import generate
 from harness.broker import ROOT
 from judge import judge, minimise
@@ -18,9 +18,9 @@ from scenario import Scenario
 
 
 def feature_list(text):
-    names = {feature for name in text.split(",") for feature in {"all": ALL, "agreed": AGREED}.get(name, [name])}
+    names = {feature for name in text.split(",") for feature in (ALL if name == "all" else [name])}
     if unknown := names - set(ALL):
-        raise argparse.ArgumentTypeError(f"unknown feature {', '.join(sorted(unknown))}: choose from all, agreed, {', '.join(ALL)}")
+        raise argparse.ArgumentTypeError(f"unknown feature {', '.join(sorted(unknown))}: choose from all, {', '.join(ALL)}")
     return names
 
 
@@ -35,7 +35,7 @@ def parse_arguments():
     parser.add_argument("files", nargs="*", type=pathlib.Path, help="saved scenarios to run instead of seeds")
     parser.add_argument("--seed", type=int, default=1, help="the first seed (1)")
     parser.add_argument("--runs", type=positive, default=10, help="the number of seeds (10)")
-    parser.add_argument("--features", type=feature_list, default="all", help="all, agreed, or features with commas between them (all)")
+    parser.add_argument("--features", type=feature_list, default="all", help="all, or features with commas between them (all)")
     parser.add_argument("--jobs", type=positive, default=3, help="scenarios that run at the same time (3)")
     parser.add_argument("--shrink", type=int, default=180, metavar="SECONDS", help="the time for shrinking each difference (180)")
     parser.add_argument("--out", type=pathlib.Path, default=ROOT / "target" / "parity", help="for failing scenarios (target/parity)")

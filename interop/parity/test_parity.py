@@ -1,4 +1,4 @@
-"""Saved scenarios, and fixed seeds of the features in `AGREED`."""
+"""Saved scenarios, and fixed seeds."""
 
 import contextlib
 import pathlib
@@ -7,15 +7,16 @@ from concurrent.futures import ThreadPoolExecutor
 import deployment
 import pytest
 from driver import Driver
-from features import AGREED
+from features import ALL
 from generator import Generator, generate
 from judge import judge, shrink
+from run import Run
 from scenario import Scenario
 
-# Few and short seeds that together use every agreed feature.
+# Few and short seeds that together use every feature.
 SEEDS = [38, 107, 146, 187, 215, 298, 316, 321]
 SCENARIOS = {file.stem: Scenario.load(file) for file in sorted(pathlib.Path(__file__).parent.glob("scenarios/*.json"))}
-SCENARIOS.update({f"seed-{seed}": generate(seed, AGREED) for seed in SEEDS})
+SCENARIOS.update({f"seed-{seed}": generate(seed, ALL) for seed in SEEDS})
 # A run mostly waits.
 JOBS = 3
 
@@ -39,6 +40,18 @@ def test_a_wrong_import_is_found(driver, monkeypatch):
     assert (verdict.kind, list(verdict.differences)) == ("different", ["c receives s"])
 
 
+def test_a_failover_subscriber_of_two_topics_of_one_send_makes_no_dead_letter(driver):
+    """ActiveMQ and Postroad choose different ones of the two topics, so this is no scenario for the judge."""
+    history = [
+        {"op": "subscribe", "name": "c", "site": 0, "from": "topic://t.*", "durable": "c", "failover": True},
+        {"op": "subscribe", "name": "dead", "site": 0, "from": "ActiveMQ.DLQ"},
+        {"op": "send", "name": "s", "site": 0, "to": "topic://t.a,topic://t.b", "count": 5},
+    ]
+    reference = Run(driver, Scenario(history=history), "activemq").play()
+    for run in (reference, Run(driver, Scenario(history=history), "postroad", reference).play()):
+        assert {key: len(stream) for key, stream in run.outcome.items() if "receives" in key} == {"c receives s": 5}
+
+
 @pytest.fixture(scope="module")
 def verdicts(driver, request):
     selected = [item.callspec.params["name"] for item in request.session.items if "verdicts" in item.fixturenames]
@@ -52,16 +65,16 @@ def test_applications_see_the_same(verdicts, name):
     assert verdict.kind == "same", str(verdict)
 
 
-def test_the_seeds_use_every_agreed_feature():
+def test_the_seeds_use_every_feature():
     used = set()
     for seed in SEEDS:
-        generator = Generator(seed, AGREED)
+        generator = Generator(seed, ALL)
         generator.build()
         used |= generator.used
-    assert used == set(AGREED)
+    assert used == set(ALL)
 
 
 def test_shrinking_keeps_only_what_a_difference_needs():
-    small = shrink(generate(1, AGREED), lambda scenario: any(op.get("count", 0) >= 2 for op in scenario.history))
+    small = shrink(generate(1, ALL), lambda scenario: any(op.get("count", 0) >= 2 for op in scenario.history))
     assert (small.sites, small.settings, len(small.history)) == (1, [], 1)
     assert small.history[0]["count"] in (2, 3)

@@ -66,7 +66,7 @@ pub(crate) fn parity(workspace: &Workspace, arguments: &[String]) -> Result<bool
     run::status(&mut python)
 }
 
-/// The tester's saved scenarios, and fixed seeds of the features on which both brokers agree.
+/// The tester's saved scenarios, and fixed seeds that use all features.
 pub(crate) fn parity_tests(workspace: &Workspace, report: &mut Report) -> Result<(), String> {
     report.suite("parity", Runner::Pytest, &mut Suites::prepare(workspace, false)?.pytest("parity")?)
 }
