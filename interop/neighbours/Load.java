@@ -1,5 +1,7 @@
 import jakarta.jms.Connection;
+import jakarta.jms.Destination;
 import jakarta.jms.JMSException;
+import jakarta.jms.Message;
 import jakarta.jms.MessageConsumer;
 import jakarta.jms.MessageProducer;
 import jakarta.jms.Session;
@@ -9,11 +11,13 @@ import java.util.List;
 import org.apache.activemq.ActiveMQConnectionFactory;
 
 /**
- * The programs of some sites, with ActiveMQ's client and failover. Each site sends to the queue of each other site and to one topic,
- * takes from its own queue, and has a durable subscription. Arguments are NAME=PORT. A line of input starts the senders, and the
- * next one stops them. Each confirmed and each received message is a line of output.
+ * The applications of some sites, with ActiveMQ's client and failover. Each site sends to a topic, to a virtual topic, and to the
+ * queues of all sites: orders, scheduled messages and requests. Arguments are NAME=PORT. A line of input starts the senders, and the
+ * next one stops them. Each attempted, confirmed and received message is a line of output, with the site that is to get it.
  */
 public final class Load {
+    /** With the longer delay a message waits through the migration of its site. */
+    private static final long[] DELAYS_MS = {1_000, 20_000};
     private static volatile boolean stops;
 
     private Load() {}
@@ -24,11 +28,15 @@ public final class Load {
         for (String site : arguments) {
             String name = site.split("=")[0];
             String url = "failover:(tcp://127.0.0.1:" + site.split("=")[1] + ")?maxReconnectDelay=500";
-            Connection connection = new ActiveMQConnectionFactory(url).createConnection();
+            Connection connection = new ActiveMQConnectionFactory(url).createConnection("app", System.getenv("PASSWORD"));
             connection.setClientID("program-" + name);
             Session taking = connection.createSession(false, Session.AUTO_ACKNOWLEDGE);
-            print(name, taking.createConsumer(taking.createQueue("to." + name)));
-            print(name, taking.createDurableSubscriber(taking.createTopic("NEWS"), "news"));
+            MessageProducer replier = taking.createProducer(null);
+            for (String queue : List.of("to." + name, "replies." + name, "Consumer." + name + ".VirtualTopic.events")) {
+                listen("got " + name, taking.createConsumer(taking.createQueue(queue)), taking, replier);
+            }
+            listen("got " + name, taking.createDurableSubscriber(taking.createTopic("NEWS"), "news"), taking, replier);
+            listen("dead " + name, taking.createConsumer(taking.createQueue("ActiveMQ.DLQ")), taking, null);
             connection.start();
             Session sending = connection.createSession(false, Session.AUTO_ACKNOWLEDGE);
             senders.add(new Thread(() -> send(sending, name, names)));
@@ -45,30 +53,55 @@ public final class Load {
         System.in.read();
     }
 
-    private static void print(String site, MessageConsumer consumer) throws JMSException {
+    private static void listen(String label, MessageConsumer consumer, Session session, MessageProducer replier) throws JMSException {
         consumer.setMessageListener(message -> {
             try {
-                System.out.println("got " + site + " " + ((TextMessage) message).getText());
+                String text = ((TextMessage) message).getText();
+                if (replier != null && message.getJMSReplyTo() != null) {
+                    replier.send(message.getJMSReplyTo(), session.createTextMessage(replyTo(text)));
+                }
+                System.out.println(label + " " + text);
             } catch (JMSException error) {
                 System.out.println("failed " + error);
             }
         });
     }
 
+    private static String replyTo(String request) {
+        return request.replace("request", "reply");
+    }
+
     private static void send(Session session, String own, List<String> names) {
         try {
             MessageProducer producer = session.createProducer(null);
             for (int number = 0; !stops; number++) {
-                producer.send(session.createTopic("NEWS"), session.createTextMessage("news-" + own + "-" + number));
+                String id = "-" + own + "-" + number;
+                send(producer, session.createTopic("NEWS"), session.createTextMessage("news" + id), names);
+                send(producer, session.createTopic("VirtualTopic.events"), session.createTextMessage("event" + id), names);
                 for (String name : names) {
-                    producer.send(session.createQueue("to." + name), session.createTextMessage("order-" + own + "-" + number));
-                    System.out.println("sent " + name + " news-" + own + "-" + number);
-                    System.out.println("sent " + name + " order-" + own + "-" + number);
+                    send(producer, session.createQueue("to." + name), session.createTextMessage("order" + id + "-" + name), List.of(name));
                 }
-                Thread.sleep(50);
+                List<String> target = List.of(names.get(number % names.size()));
+                Destination queue = session.createQueue("to." + target.get(0));
+                Message job = session.createTextMessage("job" + id);
+                job.setLongProperty("AMQ_SCHEDULED_DELAY", DELAYS_MS[number % DELAYS_MS.length]);
+                send(producer, queue, job, target);
+                Message request = session.createTextMessage("request" + id);
+                request.setJMSReplyTo(session.createQueue("replies." + own));
+                System.out.println("attempted " + replyTo("request" + id));
+                send(producer, queue, request, target);
+                System.out.println("sent " + own + " " + replyTo("request" + id));
+                Thread.sleep(100);
             }
         } catch (JMSException | InterruptedException error) {
             System.out.println("failed " + error);
         }
+    }
+
+    private static void send(MessageProducer producer, Destination to, Message message, List<String> receivers) throws JMSException {
+        String text = ((TextMessage) message).getText();
+        System.out.println("attempted " + text);
+        producer.send(to, message);
+        receivers.forEach(receiver -> System.out.println("sent " + receiver + " " + text));
     }
 }

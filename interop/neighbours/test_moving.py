@@ -1,6 +1,10 @@
-"""Three brokers of ActiveMQ become Postroad brokers under load, by the steps of docs/moving.md."""
+"""Three brokers of ActiveMQ become Postroad brokers under load, by the steps of the manual.
+
+The load has queues, durable subscriptions, a virtual topic, scheduled messages and request/reply, and all clients and links log in.
+"""
 
 import collections
+import os
 import pathlib
 import subprocess
 import threading
@@ -8,9 +12,20 @@ import threading
 import pytest
 from harness import Broker
 from harness.ports import free_ports
-from sites import JAVA, ActiveMq, Jvm, await_way, class_path, connector, leave, subscribe_durably, until
+from sites import JAVA, ActiveMq, Jvm, await_way, class_path, complete_logins, connector, leave, subscribe_durably, until
 
 pytestmark = pytest.mark.long
+
+PASSWORD = "made-up"
+USERS = {"app": "apps", "bridge": "apps", "operator": "apps,operators"}
+SECURITY = """<plugins><simpleAuthenticationPlugin><users>{}</users></simpleAuthenticationPlugin>
+<authorizationPlugin><map><authorizationMap><authorizationEntries>
+<authorizationEntry queue=">" read="apps" write="apps" admin="apps"/><authorizationEntry topic=">" read="apps" write="apps" admin="apps"/>
+</authorizationEntries></authorizationMap></map></authorizationPlugin></plugins>""".format(
+    "".join(f'<authenticationUser username="{user}" password="{PASSWORD}" groups="{groups}"/>' for user, groups in USERS.items())
+)
+DUE_JOBS = 30
+NEIGHBOURS = {"A": ["B"], "B": ["A", "C"], "C": ["B"]}
 
 
 class Load:
@@ -26,7 +41,7 @@ class Load:
             str(pathlib.Path(__file__).with_name("Load.java")),
             *sites,
         ]
-        self.process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+        self.process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, env={**os.environ, "PASSWORD": PASSWORD})
         stack.callback(self.process.kill)
         self.lines = collections.defaultdict(list)
         threading.Thread(target=self._read, daemon=True).start()
@@ -44,28 +59,57 @@ class Load:
         return sorted(set(sent) - set(self.lines["got"]))[:20]
 
     def await_flow(self):
-        """Each site sends again, and all that was confirmed so far arrives."""
+        """Each site sends again, and all that was confirmed so far arrives. Long delays go on, so that a stop meets them."""
         before = len(self.lines["sent"])
-        senders = lambda: {line.split("-")[1] for line in self.lines["sent"][before:]}  # noqa: E731
-        until(lambda: len(senders()) == 3 and len(self.lines["sent"]) > before + 300)
-        sent = list(self.lines["sent"])
+        until(lambda: all(sum(f" order-{site}-" in line for line in self.lines["sent"][before:]) > 60 for site in NEIGHBOURS))
+        sent = [line for line in self.lines["sent"] if " job-" not in line]
         until(lambda: self.missing(sent), [])
+
+    def unfinished(self):
+        """The messages that some receiver still waits for, or that are not confirmed."""
+        attempted, sent, got = (set(self.lines[kind]) for kind in ("attempted", "sent", "got"))
+        return (attempted - texts(sent)) | texts(sent - got)
+
+    def duplicates(self):
+        """The client rejects a duplicate that it recognises, which makes it a dead letter."""
+        counts = collections.Counter(self.lines["got"])
+        return texts(line for line in counts if counts[line] > 1) | texts(self.lines["dead"])
+
+
+def texts(lines):
+    return {line.split()[1] for line in lines}
+
+
+def stop(jvm, load):
+    """Stops ActiveMQ. Returns the messages that were in flight meanwhile."""
+    before, confirmed = len(load.lines["attempted"]), len(load.lines["sent"])
+    # The acknowledgements of the latest deliveries may be on their way.
+    in_flight = load.unfinished() | texts(load.lines["got"][-100:])
+    jvm.process.terminate()
+    jvm.process.wait()
+    in_flight |= set(load.lines["attempted"][before:])
+    # A job that is not due is not in flight. The oldest with a long delay, and the latest with a short one, may have been due.
+    waiting = [line.split()[1] for line in load.lines["sent"][:confirmed] if " job-" in line]
+    delivered = texts(load.lines["got"])
+    return in_flight - set([job for job in waiting if job not in delivered][DUE_JOBS:-DUE_JOBS])
 
 
 def replace(stack, jvm, folder):
+    """Replaces a broker that has been stopped."""
     (old,) = jvm.brokers
     new = Broker(folder, name=old.name)
     stack.callback(new.end)
     imported = new.cli("import", "activemq", str(jvm.folder / f"{old.name}.xml"), "--neighbours", "activemq")
     assert imported.returncode == 0, imported.stderr
-    new.config.write_text(imported.stdout.replace("127.0.0.1:8161", f"127.0.0.1:{new.http_port}"))
-    jvm.process.terminate()
-    jvm.process.wait()
+    config = imported.stdout.replace("127.0.0.1:8161", f"127.0.0.1:{new.http_port}")
+    peers = NEIGHBOURS[old.name]
+    new.config.write_text(complete_logins(config, folder, PASSWORD, {f"to{peer}": peer for peer in peers}, peers))
     old.connectors, (old.port, old.stomp_port) = "", free_ports(2)
     jvm.start().await_ready()
     new.arguments = ["--isolated"]
     new.start()
-    drained = new.cli("drain", "activemq", f"tcp://127.0.0.1:{old.port}")
+    options = ["--from-user", "operator", "--scheduler-dir", str(jvm.folder / "activemq-data" / old.name / "scheduler")]
+    drained = new.cli("drain", "activemq", f"tcp://127.0.0.1:{old.port}", *options)
     assert drained.returncode == 0, drained.stdout + drained.stderr
     print(drained.stdout)
     jvm.kill()
@@ -74,11 +118,15 @@ def replace(stack, jvm, folder):
 
 
 @pytest.mark.parametrize("order", ["BAC", "ACB"])
-def test_a_network_moves_site_by_site_and_loses_nothing(tmp_path_factory, stack, at, order):
-    a, b, c = brokers = [ActiveMq(name) for name in "ABC"]
-    a.connectors = connector(b.port, "toB", duplex="true", networkTTL=3)
-    b.connectors = connector(c.port, "toC", networkTTL=3)
-    c.connectors = connector(b.port, "toB", networkTTL=3)
+def test_a_network_moves_site_by_site_without_loss_or_lasting_duplicates(tmp_path_factory, stack, at, monkeypatch, order):
+    for name, value in {"POSTROAD_USER": "operator", "POSTROAD_PASSWORD": PASSWORD, "ACTIVEMQ_PASSWORD": PASSWORD}.items():
+        monkeypatch.setenv(name, value)
+    login = {"user": "app", "password": PASSWORD}
+    a, b, c = brokers = [ActiveMq(name, plugins=SECURITY, login=login, attributes='schedulerSupport="true"') for name in "ABC"]
+    options = {"networkTTL": 3, "userName": "bridge", "password": PASSWORD}
+    a.connectors = connector(b.port, "toB", duplex="true", **options)
+    b.connectors = connector(c.port, "toC", **options)
+    c.connectors = connector(b.port, "toB", **options)
     jvms = {broker.name: Jvm(tmp_path_factory.mktemp(broker.name), broker) for broker in brokers}
     for jvm in jvms.values():
         stack.callback(jvm.kill)
@@ -93,11 +141,15 @@ def test_a_network_moves_site_by_site_and_loses_nothing(tmp_path_factory, stack,
         leave(subscriber)
     load.go_on()
     load.await_flow()
+    in_flight = set()
     for name in order:
+        in_flight |= stop(jvms[name], load)
         replace(stack, jvms[name], tmp_path_factory.mktemp(f"new{name}"))
         load.await_flow()
+    load.await_flow()
     load.go_on()
     until(lambda: "stopped" in load.lines)
     until(lambda: load.missing(load.lines["sent"]), [])
+    print(f"{len(load.lines['sent'])} deliveries, {len(load.duplicates())} duplicates, {len(in_flight)} messages in flight at a stop")
     assert load.lines["failed"] == []
-    print(f"{len(load.lines['sent'])} confirmed, {len(load.lines['got']) - len(set(load.lines['got']))} repeats")
+    assert sorted(load.duplicates() - in_flight) == []
