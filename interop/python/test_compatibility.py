@@ -274,8 +274,9 @@ def a_queue_wildcard_beside_a_linked_broker(make):
 def a_queue_wildcard_of_a_user_who_may_only_send(make):
     (port,) = free_ports(1)
     listener = f'[[listener]]\nprotocol = "amqp"\naddress = "127.0.0.1:{port}"\ndialect = "activemq"\n'
-    user = '[[user]]\nname = "clerk"\npassword = "c"\n[[authority]]\nwho = "user:clerk"\nqueue = "ORD.>"\nallow = ["send"]\n'
-    make(config=listener + user)
+    user = '[[user]]\nname = "clerk"\npassword = "c"\ngroups = []\n'
+    entry = '[[authority]]\nwho = "user:clerk"\nqueue = "ORD.>"\nallow = ["send"]\n'
+    make(config=listener + user + entry)
     with Client(port, user="clerk", password="c") as client:
         try:
             client.receiver("ORD.*", capability="queue")
