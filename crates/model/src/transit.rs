@@ -56,7 +56,7 @@ pub struct Carried {
     pub counted: u32,
     /// True if the queue that took it from a client recognises repeated message-ids (DUP-11).
     pub known_by_id: bool,
-    /// Why it is a dead letter (DLQ-12).
+    /// Why it is a dead letter (OW-21).
     pub failure: Option<Box<Failure>>,
 }
 

@@ -472,6 +472,7 @@ impl State {
             // The message has reached the place that it was sent to. What a join adds is no part of that.
             transit: before.transit.map(|transit| without_destination(transit, is_addressed)),
             report: before.report,
+            dead: before.dead.filter(|_| hops.by_interest > 0 && self.shares_dead_letters()),
             topic,
             ..Extra::default()
         }

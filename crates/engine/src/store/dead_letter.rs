@@ -164,7 +164,7 @@ impl Broker {
         dead_store != source && self.store_dead_letter(dead_store, source, event, dest, cause)
     }
 
-    /// Publishes a dead letter (POL-15). False if the topic refuses it, or if it was a dead letter before: its subscriber
+    /// Publishes a dead letter (OW-22). False if the topic refuses it, or if it was a dead letter before: its subscriber
     /// could fail it for ever.
     fn publish_dead_letter(&mut self, topic: &str, event: &StoredEvent, dest: &str, cause: &Cause) -> bool {
         if event.extra.as_ref().is_some_and(|extra| extra.dead.is_some()) || event.report_options().discards()
@@ -543,7 +543,7 @@ impl State {
         (is_sound && self.shares_dead_letters()).then(|| Box::new(failure.into()))
     }
 
-    /// Whether dead letters go to consumers at other brokers (DLQ-12).
+    /// Whether dead letters go to consumers at other brokers (OW-21).
     pub(crate) fn shares_dead_letters(&self) -> bool {
         self.settings.dead_letter_routing == DeadLetterRouting::Demand
     }

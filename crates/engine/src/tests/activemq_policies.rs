@@ -2,7 +2,11 @@
 
 use super::meaning::{linked, play};
 use super::script::{check, check_with};
+use super::virtual_topics::configure;
+use crate::admin::Request;
+use postroad_model::definition::Definition;
 use postroad_model::settings::BrokerSettings;
+use postroad_model::settings::DeadLetterRouting;
 use postroad_testkit::proves;
 
 #[test]
@@ -100,4 +104,37 @@ fn topics_can_retain_each_publication() {
          got A = 2",
     );
     proves("POL-14");
+}
+
+#[test]
+fn dead_letters_can_follow_demand_with_their_reason() {
+    for (routing, crossed) in [(DeadLetterRouting::Local, ""), (DeadLetterRouting::Demand, "1")] {
+        let mut net = linked(&[(0, 1), (1, 2)]);
+        configure(&mut net, "abc", |settings| settings.dead_letter_routing = routing);
+        play(&mut net, "a: publish q 1; consume A q; reject A 1\nc: consume D DLQ\npass 2");
+        play(&mut net, &format!("c: got D = {crossed}"));
+        for got in &net.brokers[2].consumers["D"].got {
+            let dead = got.annotations.dead.as_ref().unwrap();
+            assert_eq!((&*dead.reason, &*dead.dest), ("REJECTED", "q"));
+        }
+    }
+    proves("OW-21");
+}
+
+#[test]
+fn a_policy_can_publish_dead_letters_but_only_once() {
+    let mut net = linked(&[]);
+    let policy = r#"{"queue": "q.>", "dead_letter_queue": "topic://dead.{name}", "expiry_queue": "topic://dead.{name}"}"#;
+    let for_subscribers = r##"{"topic": "#", "dead_letter_queue": "topic://dead.q.a"}"##;
+    for (name, policy) in [("queues", policy), ("topics", for_subscribers)] {
+        let definition = Definition::Policy(serde_json::from_str(policy).unwrap());
+        net.brokers[0].ask(Request::PutDefinition { name: name.into(), definition }).unwrap();
+    }
+    play(
+        &mut net,
+        "a: queue q.a; consume S topic://dead.q.a durable=s; publish q.a 1; publish q.a 2{ttl=50}; consume A q.a credit=1; reject A 1
+         pass 1
+         a: got S = 1 2; stored q.a =; stored DLQ =; reject S 1; stored DLQ = 1",
+    );
+    proves("OW-22");
 }

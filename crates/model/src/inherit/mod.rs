@@ -24,7 +24,7 @@ pub const OUTLETS: [&str; 3] = ["dead_event_store", "dead_letter_queue", "expiry
 /// The member of held settings that has their [`Inheritance`].
 pub const INHERITANCE: &str = "inheritance";
 
-/// The topic in a `dead_letter_queue` or `expiry_queue` that a policy has written as `topic://NAME` (POL-15).
+/// The topic in a `dead_letter_queue` or `expiry_queue` that a policy has written as `topic://NAME` (OW-22).
 #[must_use]
 pub fn outlet_topic(outlet: &str) -> Option<&str> {
     outlet.strip_prefix("topic://")

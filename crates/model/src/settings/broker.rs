@@ -83,7 +83,7 @@ pub enum ReplyRouting {
     Demand,
 }
 
-/// Whether dead letters cross links (DLQ-12).
+/// Whether dead letters cross links (OW-21).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum DeadLetterRouting {
