@@ -17,7 +17,7 @@ import org.apache.activemq.ActiveMQConnectionFactory;
  */
 public final class Load {
     /** With the longer delay a message waits through the migration of its site. */
-    private static final long[] DELAYS_MS = {1_000, 20_000};
+    private static final long[] DELAYS_MS = {1_000, 60_000};
     private static volatile boolean stops;
 
     private Load() {}

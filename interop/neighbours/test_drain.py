@@ -4,7 +4,7 @@ import os
 import subprocess
 import time
 
-from harness import Line, eventually, proves
+from harness import Line, proves
 from harness.broker import BINARY
 from sites import ActiveMq, Jvm, Postroad, await_way, connector, leave, numbered, receive, send, send_blob, subscribe_durably, take_until, until
 
@@ -134,10 +134,9 @@ def test_the_journal_of_the_scheduler_gives_jobs_their_ids_and_types_and_shows_t
     assert new.cli(*command).stdout.splitlines()[-1].startswith("0 messages moved")
     assert [new.show("queues", queue)["scheduled"] for queue in ("jobs", "series", "done")] == [2, 1, 0]
 
-    receiver = new.connect().receiver("jobs", credit=2)
-    eventually(lambda: new.show("queues", "jobs")["scheduled"], 0, within=30)
-    jobs = sorted((message.body, message.subject, message.id) for message in receiver.take(2))
-    assert jobs == [(b"plain", "reminder", f"{connection}:2"), (b"short-lived", "reminder", f"{connection}:3")]
     consumer = at(new)
     consumer.subscribe("/queue/series")
     assert receive(consumer).body == "series"
+    until(lambda: new.depth("jobs", "queues"), 2)
+    jobs = sorted((job.body, job.wire.subject, job.wire.id) for job in new.connect().receiver("jobs", credit=2).take(2))
+    assert jobs == [(b"plain", "reminder", f"{connection}:2"), (b"short-lived", "reminder", f"{connection}:3")]

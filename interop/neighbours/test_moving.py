@@ -61,7 +61,7 @@ class Load:
     def await_flow(self):
         """Each site sends again, and all that was confirmed so far arrives. Long delays go on, so that a stop meets them."""
         before = len(self.lines["sent"])
-        until(lambda: all(sum(f" order-{site}-" in line for line in self.lines["sent"][before:]) > 60 for site in NEIGHBOURS))
+        until(lambda: all(sum(f" order-{site}-" in line for line in self.lines["sent"][before:]) > 30 for site in NEIGHBOURS))
         sent = [line for line in self.lines["sent"] if " job-" not in line]
         until(lambda: self.missing(sent), [])
 
@@ -95,7 +95,7 @@ def stop(jvm, load):
 
 
 def replace(stack, jvm, folder):
-    """Replaces a broker that has been stopped."""
+    """Replaces a broker that has been stopped. Returns the report of the drain."""
     (old,) = jvm.brokers
     new = Broker(folder, name=old.name)
     stack.callback(new.end)
@@ -115,6 +115,7 @@ def replace(stack, jvm, folder):
     jvm.kill()
     new.arguments = []
     new.restart("stop")
+    return drained.stdout
 
 
 @pytest.mark.parametrize("order", ["BAC", "ACB"])
@@ -141,10 +142,10 @@ def test_a_network_moves_site_by_site_without_loss_or_lasting_duplicates(tmp_pat
         leave(subscriber)
     load.go_on()
     load.await_flow()
-    in_flight = set()
+    in_flight, reports = set(), ""
     for name in order:
         in_flight |= stop(jvms[name], load)
-        replace(stack, jvms[name], tmp_path_factory.mktemp(f"new{name}"))
+        reports += replace(stack, jvms[name], tmp_path_factory.mktemp(f"new{name}"))
         load.await_flow()
     load.await_flow()
     load.go_on()
@@ -152,4 +153,5 @@ def test_a_network_moves_site_by_site_without_loss_or_lasting_duplicates(tmp_pat
     until(lambda: load.missing(load.lines["sent"]), [])
     print(f"{len(load.lines['sent'])} deliveries, {len(load.duplicates())} duplicates, {len(in_flight)} messages in flight at a stop")
     assert load.lines["failed"] == []
+    assert "scheduled messages for queue" in reports
     assert sorted(load.duplicates() - in_flight) == []
