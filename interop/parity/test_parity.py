@@ -14,11 +14,11 @@ from run import Run
 from scenario import Scenario
 
 # Few and short seeds that together use every feature.
-SEEDS = [38, 107, 146, 187, 215, 298, 316, 321]
+SEEDS = [61, 63, 88, 326, 348, 369, 428, 461, 533, 859]
 SCENARIOS = {file.stem: Scenario.load(file) for file in sorted(pathlib.Path(__file__).parent.glob("scenarios/*.json"))}
 SCENARIOS.update({f"seed-{seed}": generate(seed, ALL) for seed in SEEDS})
 # A run mostly waits.
-JOBS = 3
+JOBS = 6
 
 
 @pytest.fixture(scope="module")

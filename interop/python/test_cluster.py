@@ -246,3 +246,17 @@ def test_a_leader_that_stands_still_is_passed_over(c):
         old.process.send_signal(signal.SIGCONT)
     eventually(lambda: [m["behind"] for m in c.listed()], [0, 0, 0], 30)
     assert c.leader() is not old
+
+
+def test_a_virtual_topic_fills_its_queues_once_when_the_leader_is_killed(make_cluster):
+    c = make_cluster(config="[[virtual_topic]]\n")
+    queues = [f"Consumer.{name}.VirtualTopic.orders" for name in ("audit", "billing")]
+    one, other = c.followers()
+    one.queues(*queues)
+    publish(one, "VirtualTopic.orders", range(100))
+    c.kill_leader()
+    publish(other, "VirtualTopic.orders", range(100, 200))
+    for queue in queues:
+        receiver = other.connect().receiver(queue)
+        assert receiver.accept(200) == list(range(200))
+        assert receiver.drain() == []

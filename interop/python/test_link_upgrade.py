@@ -5,7 +5,7 @@ import contextlib
 import pytest
 
 from harness import Refused, eventually
-from harness.broker import BEFORE, BINARY
+from harness.broker import BEFORE, BEFORE_VERSION, BINARY
 
 
 def is_wanted(broker, name):
@@ -85,3 +85,39 @@ def test_an_advertised_queue_is_found_through_an_earlier_release_and_does_not_di
     eventually(lambda: not attaches())
     assert [broker.link_state("B") for broker in (host, user)] == ["running"] * 2
     assert "ERROR" not in between.tail()
+
+
+# Release 0.2 has no dialect, so its AMQP consumers have no virtual topics.
+if BEFORE_VERSION != "0.2":
+
+    @pytest.mark.parametrize("rule", ["", "\n[[virtual_topic]]\n"], ids=["without rules", "with rules"])
+    @pytest.mark.parametrize("order", ["ABC", "CBA"])
+    def test_a_virtual_topic_delivers_once_at_each_step_and_after_its_consumer_has_moved(order, rule, make_broker):
+        queue = "Consumer.audit.VirtualTopic.orders"
+        brokers = {name: make_broker(name=name, start=False, auto_create=True) for name in "ABC"}
+        for broker in brokers.values():
+            broker.config.write_text(broker.config.read_text().replace('"amqp"\n', '"amqp"\ndialect = "activemq"\n'))
+            broker.program = BEFORE
+            broker.start()
+        a, b, c = brokers.values()
+        a.link(b)
+        c.link(b)
+
+        def check(step, home):
+            receiver = home.connect().receiver(queue, capability="queue")
+            eventually(lambda: all(is_wanted(broker, queue) for broker in brokers.values() if broker is not home))
+            sent = [f"{step} at {name}" for name in brokers]
+            for broker, body in zip(brokers.values(), sent, strict=True):
+                broker.connect().sender("VirtualTopic.orders", capability="topic").send(body, durable=True)
+            assert sorted(receiver.accept(3)) == sent
+            eventually(lambda: [store["name"] for it in brokers.values() for store in it.api.must("GET", "queues")["items"] if store["depth"]], [])
+            home.drop_clients()
+
+        check("before", c)
+        for upgraded in map(brokers.get, order):
+            upgraded.config.write_text(upgraded.config.read_text() + rule)
+            upgraded.program = BINARY
+            upgraded.restart("stop")
+            check(f"{upgraded.name} is new", c)
+        check("moved", a)
+        check("back", c)
