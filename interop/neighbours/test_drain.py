@@ -117,11 +117,15 @@ def test_the_journal_of_the_scheduler_gives_jobs_their_ids_and_types_and_shows_t
     send(producer, "/queue/done", ["done"], AMQ_SCHEDULED_DELAY="1")
     connection = receive(witness).headers["message-id"].rsplit(":", 1)[0]
     leave(witness)
+    # So many times of delivery need several pages of the scheduler's index.
+    for number in range(300):
+        producer.client.send("/queue/later", "later", headers={"AMQ_SCHEDULED_DELAY": str(86_400_000 + number * 1000)})
+    send(producer, "/queue/later", ["later"], AMQ_SCHEDULED_DELAY="86400000")
     now_ms = int(time.time() * 1000)
-    delay = {"AMQ_SCHEDULED_DELAY": "15000", "type": "reminder"}
+    delay = {"AMQ_SCHEDULED_DELAY": "40000", "type": "reminder"}
     send(producer, "/queue/jobs", ["plain"], **delay)
     send(producer, "/queue/jobs", ["short-lived"], expires=str(now_ms + 5000), **delay)
-    send(producer, "/queue/series", ["series"], expires=str(now_ms + 5000), AMQ_SCHEDULED_PERIOD="15000", AMQ_SCHEDULED_REPEAT="5")
+    send(producer, "/queue/series", ["series"], expires=str(now_ms + 5000), AMQ_SCHEDULED_PERIOD="40000", AMQ_SCHEDULED_REPEAT="5")
     until(lambda: time.time() * 1000 > now_ms + 5000)
 
     command = ["drain", "activemq", f"tcp://127.0.0.1:{old.port}", "--scheduler-dir"]
@@ -132,11 +136,11 @@ def test_the_journal_of_the_scheduler_gives_jobs_their_ids_and_types_and_shows_t
     drained = new.cli(*command)
     assert drained.returncode == 0, drained.stdout + drained.stderr
     assert new.cli(*command).stdout.splitlines()[-1].startswith("0 messages moved")
-    assert [new.show("queues", queue)["scheduled"] for queue in ("jobs", "series", "done")] == [2, 1, 0]
+    assert [new.show("queues", queue)["scheduled"] for queue in ("done", "later")] == [0, 301]
 
     consumer = at(new)
     consumer.subscribe("/queue/series")
     assert receive(consumer).body == "series"
     until(lambda: new.depth("jobs", "queues"), 2)
     jobs = sorted((job.body, job.wire.subject, job.wire.id) for job in new.connect().receiver("jobs", credit=2).take(2))
-    assert jobs == [(b"plain", "reminder", f"{connection}:2"), (b"short-lived", "reminder", f"{connection}:3")]
+    assert jobs == [(b"plain", "reminder", f"{connection}:303"), (b"short-lived", "reminder", f"{connection}:304")]

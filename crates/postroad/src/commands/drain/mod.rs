@@ -153,9 +153,10 @@ fn move_jobs(api: &Api, mut scheduler: Scheduler) -> Outcome<Vec<Moved>> {
             }
         }
         if is_stored {
-            scheduler.remove(&job)?;
+            scheduler.note_moved(job);
         }
     }
+    scheduler.remove_moved()?;
     Ok(report.into_values().collect())
 }
 

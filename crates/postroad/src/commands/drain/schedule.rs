@@ -14,6 +14,10 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 const MANAGEMENT: &str = "ActiveMQ.Scheduler.Management";
 const JOB_ID: &str = "scheduledJobId";
+/// The properties of a job that is delivered more than once.
+const REPEATING: [&str; 2] = ["AMQ_SCHEDULED_REPEAT", "AMQ_SCHEDULED_CRON"];
+/// Removals that may fail before the old broker counts as broken.
+const MAX_REFUSED: usize = 3;
 /// The correlation id of the message that follows the list.
 const END: &str = "postroad-drain-end";
 
@@ -23,6 +27,7 @@ const CLOCK_SKEW: Duration = Duration::from_secs(60);
 /// One scheduled message.
 pub(super) struct Job {
     id: String,
+    repeats: bool,
     /// The queues and topics that get it.
     pub(super) destinations: Vec<Destination>,
     /// The message as a frame.
@@ -32,9 +37,11 @@ pub(super) struct Job {
 impl Job {
     fn new(id: String, kind: MessageKind, message: Box<Message>) -> Self {
         let destinations = message.original_destination.as_ref().map(parts_of).unwrap_or_default();
+        let properties = message.properties.as_ref().and_then(|it| postroad_openwire::decode_map(it).ok());
+        let repeats = properties.into_iter().flatten().any(|(name, _)| REPEATING.contains(&name.as_str()));
         let mut frames = Frames::default();
         frames.push(&Structure::Message(kind, message));
-        Self { id, destinations, frame: frames.take().flatten().collect() }
+        Self { id, repeats, destinations, frame: frames.take().flatten().collect() }
     }
 }
 
@@ -46,12 +53,20 @@ pub(super) struct Scheduler {
     pub(super) store: Option<JobStore>,
     /// After the end of the list: the jobs that only the journal has.
     unlisted: Option<std::vec::IntoIter<String>>,
+    /// The jobs that the new broker has, and that are still to be removed.
+    moved: Vec<String>,
 }
 
 impl Scheduler {
     /// Asks for the list. A broker without a scheduler gives an empty one.
     pub(super) fn open(old: &Old) -> Outcome<Self> {
-        let mut scheduler = Self { line: Line::open(old, None, None)?, sent: 0, store: None, unlisted: None };
+        let mut scheduler = Self {
+            line: Line::open(old, None, None)?,
+            sent: 0,
+            store: None,
+            unlisted: None,
+            moved: Vec::new(),
+        };
         let (producer, line) = (Some(scheduler.producer()), &mut scheduler.line);
         let replies = Destination { name: format!("{}:1", line.id), is_topic: false, is_temporary: true };
         let (connection, destination) =
@@ -105,9 +120,30 @@ impl Scheduler {
         Ok(Some((kind, message)))
     }
 
-    /// Removes a job at the old broker.
-    pub(super) fn remove(&mut self, job: &Job) -> Outcome {
-        self.manage("REMOVE", Some(&job.id), None)
+    /// The new broker has a job. One that repeats is removed at once, because its further deliveries would be duplicates.
+    /// The new broker recognises the delivery of any other.
+    pub(super) fn note_moved(&mut self, job: Job) {
+        if !job.repeats || self.remove(&job.id).is_err() {
+            self.moved.push(job.id);
+        }
+    }
+
+    /// Removes the moved jobs, the latest first. ActiveMQ 6.1 can fail to remove the last job of an index page while later pages
+    /// exist, so a job that it refuses is tried again after the others.
+    pub(super) fn remove_moved(&mut self) -> Outcome {
+        let mut refused = Vec::new();
+        while let Some(id) = self.moved.pop() {
+            match self.remove(&id) {
+                Err(failure) if refused.len() == MAX_REFUSED => return Err(failure),
+                Err(_) => refused.push(id),
+                Ok(()) => {}
+            }
+        }
+        refused.iter().try_for_each(|id| self.remove(id))
+    }
+
+    fn remove(&mut self, id: &str) -> Outcome {
+        self.manage("REMOVE", Some(id), None)
     }
 
     fn producer(&self) -> ProducerId {
