@@ -447,7 +447,7 @@ impl State {
                 let marks: Vec<_> = marks.into_iter().filter(|mark| !path.contains(mark)).collect();
                 path.splice(..0, marks);
             }
-            if !store.is_queue() {
+            if !virtual_topic::rules(self).is_empty() && !store.is_queue() {
                 let topic = before.topic.as_ref().filter(|_| is_hidden).unwrap_or(&store.name);
                 let marks = virtual_topic::entry::marks_for(
                     self,

@@ -43,10 +43,7 @@ pub(crate) fn put_into(broker: &mut Broker, key: ReaderKey, id: EventId) -> bool
     let Some(entry) = state.stores[object.store].log.get(id) else { return true };
     let is_left_out = match topics.virtual_role {
         Some(_) => virtual_topic::entry::leaves_out(broker, object, entry.event()),
-        None => {
-            network::entry::leaves_out(state, object, entry.event())
-                || virtual_topic::entry::is_copied_elsewhere(state, object, entry.event())
-        }
+        None => network::entry::leaves_out(state, object, entry.event()),
     };
     let (object, durable) = (object.key, object.settings.persistent && entry.on_disk());
     // This publication is a live one.

@@ -93,11 +93,11 @@ pub(crate) fn plan_routes(broker: &mut Broker, key: StoreKey) {
     broker.storage.work.schedule(Task::Dispatch(key));
 }
 
-/// Whether the messages of a queue or topic can reach another broker that has the entry `entry`, and that `counts` accepts.
+/// Whether the messages of `queue` can reach another broker that has the entry `entry`, and that `counts` accepts.
 pub(crate) fn reaches_any(
     state: &mut State,
     entry: &Key,
-    destination: &Key,
+    queue: &Key,
     counts: impl Fn(BrokerId) -> bool,
 ) -> bool {
     let holders = state.links.network.iter().flat_map(|network| network.wanting(entry));
@@ -105,16 +105,12 @@ pub(crate) fn reaches_any(
     if holders.is_empty() {
         return false;
     }
-    let subject = match destination {
-        Key::Topic(name) => Subject::Topic(state.topics.abroad.inward(name).to_string()),
-        _ => Subject::Queue(destination.name().to_string()),
-    };
-    let mut exits = state.links.exits();
+    let (mut exits, subject) = (state.links.exits(), Subject::Queue(queue.name().to_string()));
     exits.retain(|exit| state.may_get(&state.links.table[&exit.link], &subject));
     state.links.network.as_mut().is_some_and(|network| {
         exits
             .iter()
-            .any(|exit| holders.iter().any(|to| network.way(&exit.name, *to, &[], Some(destination)).is_ok()))
+            .any(|exit| holders.iter().any(|to| network.way(&exit.name, *to, &[], Some(queue)).is_ok()))
     })
 }
 

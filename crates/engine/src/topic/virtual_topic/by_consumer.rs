@@ -5,7 +5,6 @@ use super::{PREFIX, address_of, review, rule_for, rules, settings_of};
 use crate::access::Subject;
 use crate::broker::Broker;
 use crate::command::ConnId;
-use crate::state::State;
 use crate::topic::settings;
 use crate::topic::subscribe::reader_of;
 use postroad_model::address::{Address, Kind};
@@ -14,7 +13,7 @@ use postroad_model::dialect::is_queue_of_topic;
 use postroad_model::id::StoreKey;
 use postroad_model::name::check_object_name;
 use postroad_model::refusal::Refusal;
-use postroad_model::settings::{TopicReader, VirtualRole, VirtualTopicRule};
+use postroad_model::settings::{VirtualRole, VirtualTopicRule};
 use postroad_network::Key;
 use postroad_resolver::Intent;
 use std::sync::Arc;
@@ -56,10 +55,11 @@ fn fill_as(
 ) -> Result<(), Refusal> {
     let (state, user) = (&broker.storage.state, broker.user_of(conn));
     // The subscription runs as its first consumer's user. A later one takes it over if that user has lost the right.
-    // So does a consumer here from another broker, because it also needs the publications that enter elsewhere.
+    // So does a consumer here from an ActiveMQ neighbour, because it also needs the publications of other brokers.
     let takes_over = settings_of(state, queue).is_some_and(|made| {
-        let is_for_others = matches!(made.virtual_role, Some(VirtualRole::Own | VirtualRole::ForPeers));
-        !is_permitted(state, made) || (role.is_none() && is_for_others)
+        let may_receive = state.check_right(&made.user, Right::Receive, &Subject::Topic(made.filter.clone()));
+        may_receive.and_then(|()| state.check_filling(made)).is_err()
+            || (role.is_none() && made.virtual_role.is_some())
     });
     let to = address_of(queue);
     let mut subscriptions = state.objects.values().filter_map(|object| object.settings.topics.as_ref());
@@ -78,14 +78,7 @@ fn fill_as(
     state.check_disk(&name)?;
     broker.check_first_use(conn)?;
     review::subscribe(broker, queue, topics);
-    review::note_name(&mut broker.storage, &queue.into());
     Ok(())
-}
-
-/// Whether the user of a subscription may still receive its topic, and fill its queue.
-pub(super) fn is_permitted(state: &State, topics: &TopicReader) -> bool {
-    let may_receive = state.check_right(&topics.user, Right::Receive, &Subject::Topic(topics.filter.clone()));
-    may_receive.and_then(|()| state.check_filling(topics)).is_ok()
 }
 
 /// An operator's join now brings a topic into a queue. The subscription that a consumer has asked for would duplicate it.

@@ -1,9 +1,8 @@
 //! Which publications the subscription of a virtual topic's queue copies (VT-2 to VT-4, VT-7).
 
-use super::{DEFAULT, PREFIX, cooperates, rule_for, rules, subscription_of};
+use super::{PREFIX, rule_for, rules, subscription_of};
 use crate::broker::Broker;
 use crate::channel::named_object::Object;
-use crate::link::routing::demand::came_from;
 use crate::state::State;
 use crate::topic::network::register::hash_of;
 use crate::topic::settings;
@@ -19,19 +18,14 @@ use postroad_topics::has_wildcards;
 /// Marks that one broker gives a publication. A path has room for 32 stores.
 const MAX_MARKS: usize = 8;
 
-/// The mark in the path of a publication that a broker has copied into a queue. A rule's prefix stands for all its queues.
+/// The mark in the path of a publication that a broker has copied into a queue. A blank name stands for all queues.
 fn mark(state: &State, topic: &str, queue: &str) -> StoreUid {
     hash_of(&["virtual", &state.topics.abroad.outward(topic), queue])
 }
 
 /// The marks for a publication that leaves this broker.
 pub(crate) fn marks_for(state: &State, topic: &str, extra: &Extra) -> Vec<StoreUid> {
-    let rules = rules(state);
-    let is_virtual = match rules {
-        [] => topic.starts_with("VirtualTopic."),
-        _ => rules.iter().any(|rule| rule.has_topic(&topic_as_written(topic))),
-    };
-    if !is_virtual {
+    if !rules(state).iter().any(|rule| rule.has_topic(&topic_as_written(topic))) {
         return Vec::new();
     }
     let mut readers = Vec::new();
@@ -42,31 +36,10 @@ pub(crate) fn marks_for(state: &State, topic: &str, extra: &Extra) -> Vec<StoreU
         .filter(|(role, queue)| is_copied_here(state, *role, queue, extra, topic))
         .map(|it| it.1)
         .collect();
-    // Only a broker with rules copies into all queues that it knows.
-    if queues.len() > MAX_MARKS && !rules.is_empty() {
-        queues = queues.into_iter().map(|queue| prefix_of(state, queue)).collect();
-        queues.sort_unstable();
-        queues.dedup();
+    if queues.len() > MAX_MARKS {
+        queues = vec![""];
     }
-    queues.truncate(MAX_MARKS);
     queues.into_iter().map(|queue| mark(state, topic, queue)).collect()
-}
-
-fn prefix_of<'a>(state: &'a State, queue: &str) -> &'a str {
-    &rule_for(state, queue).map_or(&DEFAULT[0], |(rule, _)| rule).prefix
-}
-
-fn is_marked(state: &State, extra: &Extra, topic: &str, queue: &str) -> bool {
-    [queue, prefix_of(state, queue)].into_iter().any(|name| extra.path.contains(&mark(state, topic, name)))
-}
-
-/// Whether another broker has made the copy for a subscription that a consumer has asked for.
-pub(crate) fn is_copied_elsewhere(state: &State, object: &Object, event: &StoredEvent) -> bool {
-    let Some((queue, extra)) = object.name.strip_prefix(PREFIX).zip(event.extra.as_deref()) else {
-        return false;
-    };
-    let Some((topic, neighbour)) = extra.topic.as_deref().zip(came_from(Some(extra))) else { return false };
-    cooperates(state) && is_marked(state, extra, topic, queue) && !is_cut_off(state, neighbour, queue)
 }
 
 fn role_and_queue(object: &Object) -> Option<(VirtualRole, &str)> {
@@ -104,7 +77,8 @@ fn is_copied_here(state: &State, role: VirtualRole, queue: &str, extra: &Extra, 
     let path = transit.map_or(&[][..], |transit| &transit.path);
     let Some(&neighbour) = path.last() else { return true };
     // ActiveMQ copies into the queues that have demand.
-    let is_copied = path.iter().any(|broker| broker.is_foreign()) || is_marked(state, extra, topic, queue);
+    let is_copied = path.iter().any(|broker| broker.is_foreign())
+        || [queue, ""].into_iter().any(|queue| extra.path.contains(&mark(state, topic, queue)));
     // Without a copy so far, its entry broker has no rules, or had not heard of the queue.
     (!is_copied && !is_for_peers) || is_cut_off(state, neighbour, queue)
 }

@@ -5,13 +5,11 @@
 //!
 //! - `review`: keeps queues, subscriptions and announcements in line with the rules;
 //! - `entry`: decides whether a subscription copies a publication;
-//! - `by_consumer`: subscriptions that a consumer asks for, where no rule decides;
-//! - `without_rule`: keeps such subscriptions at several brokers from each making a copy.
+//! - `by_consumer`: subscriptions that a consumer asks for, where no rule decides.
 
 pub(crate) mod by_consumer;
 pub(crate) mod entry;
 pub(crate) mod review;
-mod without_rule;
 
 use crate::access::Subject;
 use crate::state::State;
@@ -37,10 +35,9 @@ pub(crate) struct Pending {
     undecided: BTreeSet<Arc<str>>,
 }
 
-static DEFAULT: LazyLock<[VirtualTopicRule; 1]> = LazyLock::new(Default::default);
-
 /// The rules in force. Without any, only consumers ask for subscriptions.
 pub(crate) fn rules(state: &State) -> &[VirtualTopicRule] {
+    static DEFAULT: LazyLock<[VirtualTopicRule; 1]> = LazyLock::new(Default::default);
     let settings = &state.settings;
     if !settings.has_virtual_topics || state.level < LEVEL {
         &[]
@@ -49,11 +46,6 @@ pub(crate) fn rules(state: &State) -> &[VirtualTopicRule] {
     } else {
         &settings.virtual_topics
     }
-}
-
-/// Whether this broker has no rules, but agrees with other brokers on who copies a publication (VT-8).
-fn cooperates(state: &State) -> bool {
-    state.settings.has_virtual_topics && state.level >= LEVEL && rules(state).is_empty()
 }
 
 /// The first rule that covers a queue, and the topic or filter that fills it.

@@ -1,9 +1,6 @@
 //! Keeps the queues of virtual topics, their subscriptions and their announcements in line with the rules (VT-1, VT-2, VT-6, VT-8).
 
-use super::{
-    DEFAULT, LEVEL, PREFIX, address_of, by_consumer, cooperates, rule_for, rules, settings_of,
-    subscription_of, without_rule,
-};
+use super::{LEVEL, PREFIX, address_of, by_consumer, rule_for, rules, settings_of, subscription_of};
 use crate::broker::Broker;
 use crate::channel::named_object::ObjectName;
 use crate::client::watch;
@@ -23,7 +20,6 @@ use postroad_model::settings::{NamedObjectSettings, TopicReader, VirtualRole};
 use postroad_network::{Key, Value, Wanted};
 use postroad_record::{MadeBy, Owner};
 use postroad_resolver::Intent;
-use postroad_topics::has_wildcards;
 use std::sync::Arc;
 
 /// A queue, its consumers or its sources have changed, here or at another broker. The review precedes the next command, so that no
@@ -47,7 +43,7 @@ pub(crate) fn note_source(storage: &mut Storage, queue: Option<StoreKey>) {
 
 /// The same for a store, which may be no queue.
 pub(crate) fn note_store(storage: &mut Storage, key: StoreKey) {
-    if rules(&storage.state).is_empty() && storage.state.links.table.is_empty() {
+    if rules(&storage.state).is_empty() {
         return;
     }
     let name = storage.state.store(key).filter(|store| store.is_queue()).map(|it| Arc::clone(&it.name));
@@ -103,7 +99,13 @@ fn review(broker: &mut Broker, name: &Arc<str>) -> Result<(), Refusal> {
         return review_without_rule(broker, name);
     };
     let role = role_of(state, name);
-    announce(&mut broker.storage, name, role);
+    let value = matches!(role, Some(VirtualRole::Own | VirtualRole::Subscribing))
+        .then(|| Value::Wanted(Wanted::new(1, [])));
+    let key = Key::VirtualQueue(Arc::clone(name));
+    if let Some(network) = state.links.network.as_mut().filter(|it| it.has_own(&key) != value.is_some()) {
+        network.set(key, value, state.now.mono);
+        broker.storage.work.schedule(Task::Talk);
+    }
     let Some(role) = role else { return Ok(()) };
     settings::topics_to_subscribe(&broker.storage.state, &filter)?;
     let queue = provide_queue(&mut broker.storage, name)?;
@@ -126,22 +128,6 @@ fn review(broker: &mut Broker, name: &Arc<str>) -> Result<(), Refusal> {
     Ok(())
 }
 
-/// Tells other brokers whether this one holds a queue. The entry has a consumer if the broker subscribes to the topic.
-pub(super) fn announce(storage: &mut Storage, queue: &Arc<str>, role: Option<VirtualRole>) {
-    let value = match role {
-        Some(VirtualRole::Own) => Some(Wanted::new(0, [])),
-        Some(VirtualRole::Subscribing) => Some(Wanted::new(1, [])),
-        _ => None,
-    };
-    let key = Key::VirtualQueue(Arc::clone(queue));
-    if let Some(network) =
-        storage.state.links.network.as_mut().filter(|it| value.is_some() || it.has_own(&key))
-    {
-        network.set(key, value.map(Value::Wanted), storage.state.now.mono);
-        storage.work.schedule(Task::Talk);
-    }
-}
-
 /// Ends a subscription whose rule is gone, and serves consumers at ActiveMQ neighbours as release 0.3 does.
 fn review_without_rule(broker: &mut Broker, name: &Arc<str>) -> Result<(), Refusal> {
     let state = &broker.storage.state;
@@ -149,8 +135,7 @@ fn review_without_rule(broker: &mut Broker, name: &Arc<str>) -> Result<(), Refus
     let is_allowed = state.settings.has_virtual_topics;
     let is_by_consumer = is_default_name && is_allowed && rules(state).is_empty();
     let is_over = settings_of(state, name).is_some_and(|held| match held.virtual_role {
-        Some(VirtualRole::Own | VirtualRole::Subscribing) => !is_by_consumer,
-        Some(VirtualRole::ForPeers) => !is_by_consumer || has_wildcards(&held.filter),
+        Some(VirtualRole::Own) => !is_by_consumer,
         Some(_) => true,
         None => is_default_name && !is_allowed,
     });
@@ -162,17 +147,7 @@ fn review_without_rule(broker: &mut Broker, name: &Arc<str>) -> Result<(), Refus
     {
         deliver::end_filling(broker, object);
     }
-    if !is_by_consumer {
-        return Ok(());
-    }
-    let filled = by_consumer::fill_for_activemq(broker, name);
-    match DEFAULT[0]
-        .topics_of(name)
-        .filter(|topic| cooperates(&broker.storage.state) && !has_wildcards(topic))
-    {
-        Some(topic) => filled.and(without_rule::review(broker, name, &topic)),
-        None => filled,
-    }
+    if is_by_consumer { by_consumer::fill_for_activemq(broker, name) } else { Ok(()) }
 }
 
 /// The role that this broker has for a queue that a rule covers. `None`: it neither has the queue for itself, nor is asked for it.
@@ -230,7 +205,7 @@ fn must_subscribe(state: &mut State, name: &Arc<str>, was_subscribing: bool) -> 
 }
 
 /// The queue of this name. It is auto-created if that is allowed, and else made as for messages in transit.
-pub(super) fn provide_queue(storage: &mut Storage, name: &str) -> Result<StoreKey, Refusal> {
+fn provide_queue(storage: &mut Storage, name: &str) -> Result<StoreKey, Refusal> {
     if let Some(&queue) = storage.state.queues.get(name) {
         return Ok(queue);
     }
