@@ -16,6 +16,7 @@ use crate::manage::stores;
 use crate::report::Reporter;
 use crate::state::State;
 use crate::store::Store;
+use crate::store::dead_letter::is_of_peer;
 use crate::view::View;
 use postroad_model::address::{Address, Kind};
 use postroad_model::definition::Right;
@@ -121,6 +122,16 @@ pub(super) fn resend_one(
     event: &StoredEvent,
     to: &Resend,
 ) -> Result<(), Refusal> {
+    // The header of a peer does not say whether a queue, a topic or one subscription has failed the message.
+    if !matches!(to, Resend::Forward(_)) && is_of_peer(event) {
+        let text =
+            "this dead letter comes from another broker, so its destination is not known here: forward it";
+        return Err(Refusal::new(
+            Code::IllegalState,
+            broker.storage.state.stores[key].name.to_string(),
+            text,
+        ));
+    }
     if matches!(to, Resend::Retry)
         && let Some(object) = broker.storage.state.object_of_dead(event)?
     {

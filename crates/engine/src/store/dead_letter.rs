@@ -50,6 +50,12 @@ pub(crate) fn has_expired_before(event: &StoredEvent) -> bool {
     dead.is_some_and(|dead| dead.reason == Code::Expired.as_str())
 }
 
+/// Whether an event is a dead letter that another broker has made (OW-21).
+pub(crate) fn is_of_peer(event: &StoredEvent) -> bool {
+    let dead = event.extra.as_ref().and_then(|extra| extra.dead.as_ref());
+    dead.is_some_and(|dead| dead.component == DeadLetter::OF_PEER)
+}
+
 /// The description that a dead letter carries.
 #[derive(Clone, Debug)]
 pub(crate) struct Cause {

@@ -25,7 +25,7 @@ use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
-use crate::store::dead_letter::Cause;
+use crate::store::dead_letter::{Cause, is_of_peer};
 use crate::store::event_log::Hold;
 use crate::store::origins::MAX_STORES;
 use crate::topic::heir::Early;
@@ -397,6 +397,12 @@ impl Intake<'_> {
         (origin, marks): (Option<Origin>, [Option<Mark>; 2]),
         tries: Tries,
     ) -> Result<(), Refusal> {
+        if is_of_peer(event) && self.state().stores[store].is_queue() {
+            // A dead letter does not expire (DLQ-4).
+            event.expires = 0;
+            self.broker.storage.protect_dead_letters(store);
+            crate::manage::rules::note_dead_letter(&mut self.broker.storage);
+        }
         let is_returning = event.extra.as_ref().is_some_and(|extra| home::is_returning(&extra.path));
         let arrival = if is_returning && self.is_stored && self.state().stores[store].is_transmission() {
             home::pass_on_disk(self.broker, store, event)

@@ -217,7 +217,9 @@ impl<'a> Giver<'a> {
         let (message, added) = state.with_added(message, store, event.id, Source::Queue);
         let (extra, leaves) = (event.extra.as_deref(), store.leaves_at(event));
         // Several dead letters may be of one event, and the neighbour must take each (DLQ-8).
-        let is_dead = extra.is_some_and(|extra| extra.dead.is_some()) && !store.is_transmission();
+        let is_dead = extra.is_some_and(|extra| extra.dead.is_some())
+            && !store.is_transmission()
+            && !crate::store::dead_letter::is_of_peer(event);
         let origin = Some(if is_dead { store.own_origin(event) } else { store.origin_of(event) });
         let transit = Some(self.onward(extra));
         // The sent mark of a transmission queue says nothing about consumers.

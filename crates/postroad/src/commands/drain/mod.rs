@@ -153,7 +153,7 @@ fn move_jobs(api: &Api, mut scheduler: Scheduler) -> Outcome<Vec<Moved>> {
             }
         }
         if is_stored {
-            scheduler.note_moved(job);
+            scheduler.note_moved(job)?;
         }
     }
     scheduler.remove_moved()?;

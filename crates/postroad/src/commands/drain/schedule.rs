@@ -16,6 +16,8 @@ const MANAGEMENT: &str = "ActiveMQ.Scheduler.Management";
 const JOB_ID: &str = "scheduledJobId";
 /// The properties of a job that is delivered more than once.
 const REPEATING: [&str; 2] = ["AMQ_SCHEDULED_REPEAT", "AMQ_SCHEDULED_CRON"];
+/// Moved jobs that may wait for their removal. The new broker remembers only the latest 32,768, and must recognise each of these.
+const MAX_MOVED: usize = 10_000;
 /// Removals that may fail before the old broker counts as broken.
 const MAX_REFUSED: usize = 3;
 /// The correlation id of the message that follows the list.
@@ -122,24 +124,30 @@ impl Scheduler {
 
     /// The new broker has a job. One that repeats is removed at once, because its further deliveries would be duplicates.
     /// The new broker recognises the delivery of any other.
-    pub(super) fn note_moved(&mut self, job: Job) {
+    pub(super) fn note_moved(&mut self, job: Job) -> Outcome {
         if !job.repeats || self.remove(&job.id).is_err() {
             self.moved.push(job.id);
         }
+        if self.moved.len() >= MAX_MOVED { self.remove_batch() } else { Ok(()) }
     }
 
-    /// Removes the moved jobs, the latest first. ActiveMQ 6.1 can fail to remove the last job of an index page while later pages
-    /// exist, so a job that it refuses is tried again after the others.
+    /// Removes all moved jobs.
     pub(super) fn remove_moved(&mut self) -> Outcome {
-        let mut refused = Vec::new();
-        while let Some(id) = self.moved.pop() {
+        self.remove_batch()?;
+        std::mem::take(&mut self.moved).iter().try_for_each(|id| self.remove(id))
+    }
+
+    /// Removes moved jobs, the latest first. ActiveMQ 6.1 can fail to remove the last job of an index page while later pages
+    /// exist, so a job that it refuses is kept for another try.
+    fn remove_batch(&mut self) -> Outcome {
+        for id in std::mem::take(&mut self.moved).into_iter().rev() {
             match self.remove(&id) {
-                Err(failure) if refused.len() == MAX_REFUSED => return Err(failure),
-                Err(_) => refused.push(id),
+                Err(failure) if self.moved.len() == MAX_REFUSED => return Err(failure),
+                Err(_) => self.moved.push(id),
                 Ok(()) => {}
             }
         }
-        refused.iter().try_for_each(|id| self.remove(id))
+        Ok(())
     }
 
     fn remove(&mut self, id: &str) -> Outcome {
