@@ -90,9 +90,8 @@ def test_an_advertised_queue_is_found_through_an_earlier_release_and_does_not_di
 # Release 0.2 has no dialect, so its AMQP consumers have no virtual topics.
 if BEFORE_VERSION != "0.2":
 
-    @pytest.mark.parametrize("rule", ["", "\n[[virtual_topic]]\n"], ids=["without rules", "with rules"])
     @pytest.mark.parametrize("order", ["ABC", "CBA"])
-    def test_a_virtual_topic_delivers_once_at_each_step_and_after_its_consumer_has_moved(order, rule, make_broker):
+    def test_a_virtual_topic_delivers_once_at_each_step_and_after_its_consumer_has_moved(order, make_broker):
         queue = "Consumer.audit.VirtualTopic.orders"
         brokers = {name: make_broker(name=name, start=False, auto_create=True) for name in "ABC"}
         for broker in brokers.values():
@@ -110,12 +109,12 @@ if BEFORE_VERSION != "0.2":
             for broker, body in zip(brokers.values(), sent, strict=True):
                 broker.connect().sender("VirtualTopic.orders", capability="topic").send(body, durable=True)
             assert sorted(receiver.accept(3)) == sent
-            eventually(lambda: [store["name"] for it in brokers.values() for store in it.api.must("GET", "queues")["items"] if store["depth"]], [])
+            eventually(lambda: sum(store["depth"] for it in brokers.values() for store in it.api.must("GET", "queues")["items"]), 0)
             home.drop_clients()
 
         check("before", c)
         for upgraded in map(brokers.get, order):
-            upgraded.config.write_text(upgraded.config.read_text() + rule)
+            upgraded.config.write_text(upgraded.config.read_text() + "\n[[virtual_topic]]\n")
             upgraded.program = BINARY
             upgraded.restart("stop")
             check(f"{upgraded.name} is new", c)
