@@ -181,7 +181,7 @@ impl Broker {
         let extra = Extra { dead, publisher: Extra::publisher_of(event.sender(), None), ..Extra::default() };
         let stays_on_disk = self.storage.state.bodies.on_disk(event.body);
         let facts = Facts { expires: 0, stays_on_disk, ..Facts::of(event) };
-        if let Err(refusal) = hooks::publish_to_topic(self, topic, event.body, &facts, extra, false) {
+        if let Err(refusal) = hooks::publish_to_topic(self, topic, event.body, &facts, extra, None) {
             tracing::warn!(topic, error = %refusal, "a topic refuses a dead letter, which goes to the broker's queue");
             return false;
         }
