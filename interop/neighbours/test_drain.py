@@ -143,4 +143,4 @@ def test_the_journal_of_the_scheduler_gives_jobs_their_ids_and_types_and_shows_t
     assert receive(consumer).body == "series"
     until(lambda: new.depth("jobs", "queues"), 2)
     jobs = sorted((job.body, job.wire.subject, job.wire.id) for job in new.connect().receiver("jobs", credit=2).take(2))
-    assert jobs == [(b"plain", "reminder", f"{connection}:303"), (b"short-lived", "reminder", f"{connection}:304")]
+    assert jobs == [("plain", "reminder", f"{connection}:303"), ("short-lived", "reminder", f"{connection}:304")]
