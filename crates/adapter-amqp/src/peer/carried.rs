@@ -388,7 +388,7 @@ mod tests {
             failed: every(37).into(),
             counted: every(41).into(),
             known_by_id: every(47) == 1,
-            failure: (every(127) == 1).then(|| {
+            failure: (number >= 127).then(|| {
                 let text = "no time is left".into();
                 Box::new(Failure {
                     reason: "EXPIRED".into(),
