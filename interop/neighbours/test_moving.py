@@ -41,7 +41,8 @@ class Load:
             str(pathlib.Path(__file__).with_name("Load.java")),
             *sites,
         ]
-        self.process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, env={**os.environ, "PASSWORD": PASSWORD})
+        environment = {**os.environ, "PASSWORD": PASSWORD}
+        self.process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, env=environment)
         stack.callback(self.process.kill)
         self.lines = collections.defaultdict(list)
         threading.Thread(target=self._read, daemon=True).start()

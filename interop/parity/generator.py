@@ -369,7 +369,8 @@ class Application:
                 # ActiveMQ strands a dead letter whose consumer is at a broker that the message has passed.
                 passed = range(self.producer_site, self.consumer_site, 1 if self.producer_site < self.consumer_site else -1)
                 site = generator.site()
-                self.add("select dead", "subscribe", self.consumer_site if site in passed else site, {"from": f"DEAD.{self.name}", "unordered": True})
+                site = self.consumer_site if site in passed else site
+                self.add("select dead", "subscribe", site, {"from": f"DEAD.{self.name}", "unordered": True})
             elif generator.is_network:
                 self.set(f"{CONNECTOR}/excludedDestinations", "<queue physicalName='DEAD.>'/>")
         elif not generator.is_network and self.uses("dead-letter-selectors", 1):
