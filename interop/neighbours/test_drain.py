@@ -6,7 +6,21 @@ import time
 
 from harness import Line, proves
 from harness.broker import BINARY
-from sites import ActiveMq, Jvm, Postroad, await_way, connector, leave, numbered, receive, send, send_blob, subscribe_durably, take_until, until
+from sites import (
+    ActiveMq,
+    Jvm,
+    Postroad,
+    await_way,
+    connector,
+    leave,
+    numbered,
+    receive,
+    send,
+    send_blob,
+    subscribe_durably,
+    take_until,
+    until,
+)
 
 
 def test_a_backlog_arrives_once_and_in_order_although_the_command_is_killed(tmp_path_factory, stack, at, monkeypatch):
