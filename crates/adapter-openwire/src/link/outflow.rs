@@ -12,7 +12,7 @@ use postroad_model::address::{Address, Kind};
 use postroad_model::id::{BrokerId, digest};
 use postroad_model::name::shorten;
 use postroad_model::refusal::{Code, Refusal};
-use postroad_model::transit::{FlowAnswer, FlowRequest};
+use postroad_model::transit::{Carried, FlowAnswer, FlowRequest};
 use postroad_network::temporary_key;
 use postroad_openwire::{Destination, Message, MessageId, MessageKind, ProducerId, Structure, Throwable};
 use std::collections::{BTreeMap, BTreeSet};
@@ -283,6 +283,17 @@ fn destination_of(
     check(line, &to).map(|()| Some(to))
 }
 
+/// Whether ActiveMQ also gets this publication for its subscribers, and copies it into the queues of the virtual topic itself.
+/// If both copies have one id, it keeps one.
+fn is_copied_by_peer(line: &Line, demand: &Demand, carried: &Carried, topic: &Destination) -> bool {
+    topic.is_topic
+        && carried.topic.as_ref() == Some(&topic.name)
+        && !line.site.terms.drops_lower_numbers
+        && !carried.transit.iter().flat_map(|it| &it.path).any(|broker| broker.is_foreign())
+        && check(line, topic).is_ok()
+        && demand.has_subscriber(&topic.name)
+}
+
 /// The message as a network connector sends it.
 fn forwarded(
     line: &mut Line,
@@ -310,16 +321,8 @@ fn forwarded(
         source: None,
     };
     let (kind, mut message) = delivered(&delivery, to, 0, &line.config);
-    // ActiveMQ copies a publication for its subscribers into the queues of the virtual topic, too. With one id it keeps one copy.
-    let is_first_visit = || !carried.transit.iter().flat_map(|it| &it.path).any(|broker| broker.is_foreign());
-    let is_copied_there = message.original_destination.as_ref().is_some_and(|topic| {
-        topic.is_topic
-            && carried.topic.as_ref() == Some(&topic.name)
-            && !line.site.terms.drops_lower_numbers
-            && is_first_visit()
-            && check(line, topic).is_ok()
-            && demand.has_subscriber(&topic.name)
-    });
+    let original = message.original_destination.as_ref();
+    let is_copied_there = original.is_some_and(|it| is_copied_by_peer(line, demand, carried, it));
     // ActiveMQ confirms and drops a message whose id it knows. A message that comes back to it has a new origin, and a repeat has
     // the old one. Only a publication keeps the id that its producer made: copies of it may come over other ways.
     if let (Some(id), Some(origin)) = (&mut message.id, carried.origin)

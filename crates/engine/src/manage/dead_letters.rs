@@ -115,6 +115,15 @@ fn selected(
     Ok((events, None))
 }
 
+/// The header of a peer does not say whether a queue, a topic or one subscription has failed the message.
+fn check_not_of_peer(queue: &Store, event: &StoredEvent, to: &Resend) -> Result<(), Refusal> {
+    if matches!(to, Resend::Forward(_)) || !is_of_peer(event) {
+        return Ok(());
+    }
+    let text = "this dead letter comes from another broker, so its destination is not known here: forward it";
+    Err(Refusal::new(Code::IllegalState, queue.name.to_string(), text))
+}
+
 /// Puts a dead letter where it belongs, and takes it out of its queue, in one step.
 pub(super) fn resend_one(
     broker: &mut Broker,
@@ -122,16 +131,7 @@ pub(super) fn resend_one(
     event: &StoredEvent,
     to: &Resend,
 ) -> Result<(), Refusal> {
-    // The header of a peer does not say whether a queue, a topic or one subscription has failed the message.
-    if !matches!(to, Resend::Forward(_)) && is_of_peer(event) {
-        let text =
-            "this dead letter comes from another broker, so its destination is not known here: forward it";
-        return Err(Refusal::new(
-            Code::IllegalState,
-            broker.storage.state.stores[key].name.to_string(),
-            text,
-        ));
-    }
+    check_not_of_peer(&broker.storage.state.stores[key], event, to)?;
     if matches!(to, Resend::Retry)
         && let Some(object) = broker.storage.state.object_of_dead(event)?
     {
