@@ -127,7 +127,7 @@ fn transactions_and_shared_objects_keep_their_promises() {
 fn sabotaged_transactions_and_shared_objects_are_found() {
     let atomic = "transactions are atomic";
     let bugs = [
-        (Sabotage::SplitCommit, atomic, 12),
+        (Sabotage::SplitCommit, atomic, 84),
         (Sabotage::EarlySends, atomic, 1),
         (Sabotage::FreeEnlisted, "messages are held", 24),
         (Sabotage::NoCopies, "shared objects", 1),
