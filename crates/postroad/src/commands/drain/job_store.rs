@@ -26,7 +26,8 @@ const DESTROY: u8 = 15;
 /// The scheduler of clients' messages.
 const SCHEDULER: &[u8] = b"JMS";
 
-/// Where the command lies that has added a job.
+/// The location of the command that has added a job.
+#[derive(Clone, Copy)]
 struct Stored {
     file: usize,
     offset: u64,
