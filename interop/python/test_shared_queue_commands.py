@@ -136,7 +136,7 @@ def test_a_paused_queue_on_the_route_is_named_as_the_reason(line):
     a, b, c = line
     assert b.cli("queue", "pause", "jobs").returncode == 0
     consumer = c.connect().receiver("jobs")
-    eventually(lambda: [it["messages"] for it in b.api.must("GET", "network", "resting")["items"] if it["queue"] == "jobs"], [3])
+    eventually(lambda: [it["messages"] for it in b.api.must("GET", "network", "resting")["items"] if it["queue"] == "jobs"], [2])
     assert "paused here" in b.cli("net", "stuck").stdout
     assert b.cli("queue", "resume", "jobs").returncode == 0
     assert len(consumer.accept(6)) == 6

@@ -360,6 +360,19 @@ impl Entries {
         }
     }
 
+    /// Removes the demand for queues that is missing from a broker's whole state. Its consumers have not survived a restart, and the
+    /// hubs of a leaf would disagree about them.
+    pub(crate) fn drop_old_demand(&mut self, id: BrokerId) {
+        let Some(broker) = self.brokers.get_mut(&id) else { return };
+        if broker.version.number >= broker.complete.0 {
+            let old = broker.old.extract_if(.., |key, _| matches!(key, Key::Queue(_)));
+            for (key, value) in old.collect::<Vec<_>>() {
+                self.leave(&key, id, Some(&value));
+                self.note(key);
+            }
+        }
+    }
+
     /// Removes a broker with all its entries.
     pub(crate) fn remove(&mut self, id: BrokerId) {
         self.begin_anew(id, 0, 0);

@@ -55,7 +55,7 @@ pub enum Key {
     Offered(Name),
     /// The broker is a leaf, or a hub of leaves.
     Role,
-    /// The broker is a leaf that uses this queue, and needs the entries about it.
+    /// The broker is a leaf that uses this queue, session or subscription, and needs the entries about it.
     Watch(Name),
     /// Publications are kept for durable subscriptions at the broker of that name, also while it is away.
     Awaited(Name),
@@ -163,11 +163,12 @@ impl LinkState {
 pub struct Wanted {
     /// Number of consumers that count as demand.
     pub consumers: u32,
-    /// Whether one of them is a durable subscription, which needs messages while it is offline.
+    /// Whether one of them is a durable subscription, which needs messages while it is offline. For queues: whether they are exclusive.
     pub durable: bool,
     /// For channels: whether `can_receive` is set. For queue wildcards: whether a consumer may receive all that match.
     pub can_receive: bool,
-    /// For queues: the joins and subscriptions that fill it, sorted. This crate does not interpret their names.
+    /// For queues: the joins and subscriptions that fill it, sorted. This crate does not interpret their names. For the subscription
+    /// of an MQTT session: its client id.
     pub copies: Box<[Name]>,
     /// For queues: whether a consumer has credit and nothing to do.
     pub idle: bool,

@@ -406,6 +406,7 @@ impl Table {
             broker.newest = broker.newest.max(newest);
             broker.asked = None;
         }
+        self.entries.drop_old_demand(id);
         self.tell_others(id, before, Some(from));
         Ok(())
     }

@@ -6,6 +6,7 @@ use crate::client::place::Placed;
 use crate::client::presence;
 use crate::command::{ConnId, LinkNo, ProducerKey, ProducerTarget};
 use crate::effect::{Effect, Resolved, Step};
+use crate::link::routing::plan;
 use crate::scheduler::Task;
 use crate::state::State;
 use crate::store::Store;
@@ -463,6 +464,10 @@ impl Broker {
         let Some((store, queue)) = store.and_then(|store| Some((store, store.queue()?))) else {
             return (u64::from(all), false);
         };
+        if queue.settings.paused && plan::is_sent_on_demand(state, peer, &store.name) {
+            // It would keep messages in transit from their consumers.
+            return (0, true);
+        }
         let wait = store
             .came_from
             .get(&peer)

@@ -171,9 +171,10 @@ fn put_store(
 /// New settings of a store act at once on what waits for it.
 pub(super) fn reconsider(broker: &mut Broker, key: StoreKey) {
     broker.storage.room_in(key);
-    if broker.storage.state.stores[key].blocks_producers() {
-        broker.storage.work.schedule(Task::Release(key));
+    if broker.storage.state.stores[key].queue().is_some_and(|queue| queue.settings.paused) {
+        broker.take_back_credit(key);
     }
+    broker.storage.work.schedule(Task::Release(key));
     flow::joins::refit_queues_of_joins(&mut broker.storage, key);
     let is_queue = broker.storage.state.store(key).is_some_and(Store::is_queue);
     if is_queue {

@@ -48,12 +48,17 @@ pub(super) fn views(
         (flow.given.len() as u64, reason)
     });
     let queue = store.expect_queue();
-    let untaken = if queue.settings.paused && !queue.routes.demand.is_empty() {
+    let is_paused = queue.settings.paused && !queue.routes.demand.is_empty();
+    // Messages in transit wait at the neighbours.
+    let is_on_route =
+        is_paused && store.producers.iter().any(|it| broker.clients.producers[*it].is_on_demand());
+    let untaken = if is_paused {
         Some((queue.ready.len(), "other brokers have consumers, but the queue is paused here".to_owned()))
     } else {
         why_untaken(state, key, away).map(|reason| (untaken(broker, key, looks), reason))
     };
-    let all = in_doubt.chain(untaken).filter(|(messages, _)| *messages > 0);
+    let untaken = untaken.filter(|(messages, _)| *messages > 0 || is_on_route);
+    let all = in_doubt.filter(|(messages, _)| *messages > 0).chain(untaken);
     all.map(|(messages, reason)| RestingView { queue: store.name.to_string(), messages, reason }).collect()
 }
 

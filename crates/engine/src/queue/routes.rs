@@ -23,6 +23,8 @@ pub(crate) struct RemoteConsumers {
     pub(crate) copies: Vec<Arc<str>>,
     /// A consumer there has credit and nothing to do.
     pub(crate) is_idle: bool,
+    /// The consumers there are exclusive.
+    pub(crate) is_exclusive: bool,
     /// The queue always goes over this link to the neighbour, whether or not somebody consumes there.
     pub(crate) always_over: Option<Arc<str>>,
 }

@@ -276,3 +276,25 @@ fn the_messages_of_a_removed_leaf_reach_the_next_consumer() {
     resolve(&mut net, 0, "c");
     play(&mut net, "pass 3\nd: got D = 1..3\nacd: stored DLQ =");
 }
+
+#[test]
+fn a_former_owner_keeps_the_order_of_messages_that_came_over_two_routes() {
+    for (settings, facts) in KEYS {
+        // `d` reaches `f` over `c` and over `e`. The message that has passed `c` can take only the latter route.
+        let mut net = strict(linked(&[(0, 1), (0, 2), (1, 3), (2, 3), (3, 4), (4, 5), (2, 5)]));
+        bar(&mut net, [0, 2]);
+        play(&mut net, &format!("abcdef: queue jobs {settings}\nd: consume D jobs credit=1"));
+        play(&mut net, &format!("a: publish jobs 0..1{facts}\nd: got D = 0; ack D 0"));
+        net.barred = None;
+        play(&mut net, "pass 9");
+        bar(&mut net, [1, 3]);
+        play(&mut net, &format!("pass 9\na: publish jobs 2{facts}\npass 9\nd: stored jobs = 1 2"));
+        restart(&mut net, 3);
+        stop(&mut net, 3);
+        play(&mut net, &format!("f: consume F jobs\npass 9\nf: publish jobs 9{facts}; got F = 9"));
+        play(&mut net, &format!("c: queue jobs paused=true {settings}"));
+        net.down = None;
+        play(&mut net, &format!("pass 40\nc: queue jobs paused=false {settings}\npass 30"));
+        assert_eq!(texts(&net, 5, "F"), ["9", "1", "2"]);
+    }
+}

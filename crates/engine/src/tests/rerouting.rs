@@ -12,6 +12,7 @@ use crate::link::owner::agree;
 use crate::link::peer::connect::Link;
 use crate::link::routing::gossip;
 use postroad_model::compatibility::{Behaviour, Compatibility};
+use postroad_model::definition::LinkSettings;
 use postroad_testkit::proves;
 
 /// The settings of a queue and the facts of its messages, for each kind of key.
@@ -512,4 +513,57 @@ fn an_urgent_addressed_message_overtakes_a_backlog_at_compatibility_0_4() {
         play(&mut net, &format!("pass 9\nc: stored jobs = {order}; stored copies = 4 5 6"));
     }
     proves("LNK-24");
+}
+
+#[test]
+fn a_paused_queue_takes_no_messages_in_transit() {
+    for pauses_first in [true, false] {
+        let mut net = linked(&[(0, 1), (1, 2)]);
+        let mut steps = ["b: queue jobs paused=true", "c: consume C jobs"];
+        steps.rotate_left(usize::from(!pauses_first));
+        play(&mut net, &format!("abc: queue jobs\n{}\na: publish jobs 1..3\npass 9", steps.join("\n")));
+        play(&mut net, "b: stored jobs =\na: consume A jobs credit=1; got A = 1");
+        assert_eq!(
+            stuck(&mut net, 1),
+            ["jobs 0: other brokers have consumers, but the queue is paused here"]
+        );
+        play(&mut net, "b: queue jobs paused=false\nc: got C = 2 3");
+    }
+}
+
+#[test]
+fn messages_take_another_route_than_that_through_a_paused_queue() {
+    let mut net = square();
+    play(&mut net, "pass 2\nabd: queue jobs\nd: consume D jobs\nb: queue jobs paused=true");
+    play(&mut net, "a: publish jobs 1..4\nd: got D = 1..4");
+}
+
+#[test]
+fn a_static_link_still_fills_a_paused_queue() {
+    let mut net = Network::new(&["a", "b"]);
+    let r#static = serde_json::from_str(r#"[{"kind": "queue", "match": "jobs"}]"#).unwrap();
+    net.link(0, "b", 1, LinkSettings { r#static, ..LinkSettings::default() });
+    play(
+        &mut net,
+        "b: queue jobs paused=true\npass 2\na: queue jobs; publish jobs 1..3\nb: stored jobs = 1..3",
+    );
+}
+
+#[test]
+fn a_group_keeps_its_order_when_the_consumers_of_two_brokers_leave_at_once() {
+    let mut net = network(&vec![(0, None, 1), (1, None, 1)]);
+    play(&mut net, "abc: queue jobs\nb: consume B jobs credit=1\na: publish jobs 0..3{group=g}\nb: ack B 0");
+    play(&mut net, "c: consume C jobs\npass 3");
+    continue_with(&mut net.brokers[2], "close C");
+    continue_with(&mut net.brokers[1], "close B");
+    play(&mut net, "pass 1\nb: consume N jobs\npass 1\nb: got N = 1..3");
+}
+
+#[test]
+fn groups_of_one_bucket_take_the_same_of_two_equal_routes() {
+    let mut net = square();
+    play(&mut net, "pass 2\nad: queue jobs\nd: consume D jobs\na: publish jobs 0{group=g}\nd: got D = 0");
+    let (said, groups) = (net.said, Vec::from_iter((1..=300).map(|n| format!("{n}{{group=g{n}}}"))));
+    play(&mut net, &format!("a: publish jobs {}", groups.join(" ")));
+    assert_eq!((texts(&net, 3, "D").len(), net.said - said), (301, 0), "no group is recalled");
 }

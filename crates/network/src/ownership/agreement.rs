@@ -528,7 +528,7 @@ impl Agreement {
             && local.remote_consumers.is_disjoint(&peers.earlier);
         Box::new(Assignment {
             circle: review.peers.circle.clone(),
-            is_exclusive: best.is_some() || self.is_deserted(&review.local),
+            is_exclusive: best.is_some() || self.has_unranked_demand(review),
             inherits_exclusive: review.local.inherits_settings
                 && self.statements().any(|(_, it)| it.is_defined_exclusive),
             own: self.own.owns,
@@ -545,13 +545,13 @@ impl Agreement {
         all.filter_map(|(broker, it)| Some((it.rank?.order(), broker))).min().map(|(_, broker)| broker)
     }
 
-    /// Whether all demand for the queue is that of exclusive consumers that have left. Its messages then stay where they are,
-    /// because they would lose their order on the routes to these brokers.
-    fn is_deserted(&self, local: &LocalQueue) -> bool {
+    /// Whether the demand for the queue is that of exclusive consumers without a rank: they have left, or their broker has just
+    /// connected or restarted. Its messages then stay where they are, because they would lose their order on the routes to these brokers.
+    fn has_unranked_demand(&self, Review { local, peers, .. }: &Review) -> bool {
+        // Release 0.3 does not mark its demand.
         let has_left = |broker| self.others.get(broker).is_some_and(|peer| peer.statement.has_left);
-        !local.has_consumer
-            && !local.remote_consumers.is_empty()
-            && local.remote_consumers.iter().all(has_left)
+        let have_all_left = !local.remote_consumers.is_empty() && local.remote_consumers.iter().all(has_left);
+        !local.has_consumer && (have_all_left || !local.exclusive_demand.is_disjoint(&peers.circle))
     }
 
     fn statements(&self) -> impl Iterator<Item = (BrokerId, &Statement)> {

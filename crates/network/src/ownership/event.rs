@@ -75,6 +75,7 @@ pub struct LocalQueue {
     pub(super) inherits_settings: bool,
     pub(super) has_remote_messages: bool,
     pub(super) remote_consumers: BTreeSet<BrokerId>,
+    pub(super) exclusive_demand: BTreeSet<BrokerId>,
     pub(super) has_idle_consumer: bool,
     pub(super) partners: BTreeSet<BrokerId>,
     pub(super) rerouted: KeySet,
@@ -106,6 +107,12 @@ impl LocalQueue {
     #[must_use]
     pub fn with_remote_consumers(self, remote_consumers: BTreeSet<BrokerId>) -> Self {
         Self { remote_consumers, ..self }
+    }
+
+    /// Sets those of them whose demand says that the consumers are exclusive. Their statements may not say so yet, or any more.
+    #[must_use]
+    pub fn with_exclusive_demand(self, exclusive_demand: BTreeSet<BrokerId>) -> Self {
+        Self { exclusive_demand, ..self }
     }
 
     /// Sets whether a consumer is idle, here or at another broker. Unused groups are then released.

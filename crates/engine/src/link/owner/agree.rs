@@ -180,6 +180,9 @@ fn describe(broker: &Broker, key: StoreKey) -> LocalQueue {
         .inheriting_settings(is_auto_created && state.compatibility.has(Behaviour::InheritedSettings))
         .with_remote_messages(!store.came_from.is_empty())
         .with_remote_consumers(queue.routes.consuming().map(|there| there.broker).collect())
+        .with_exclusive_demand(
+            queue.routes.consuming().filter(|it| it.is_exclusive).map(|it| it.broker).collect(),
+        )
         .with_idle_consumer(has_idle_consumer);
     let Some((turn, first)) = queue.rings.first() else { return local };
     local = local.with_consumers(queue.groups.buckets().collect());

@@ -126,7 +126,8 @@ pub(crate) fn is_kept_from_routes(broker: &mut Broker, queue: StoreKey, id: Even
         Owner::Here(WHOLE_QUEUE) | Owner::Unsettled(WHOLE_QUEUE) => true,
         Owner::Here(_) => {
             let here = &broker.storage.state.stores[queue].expect_queue().rings;
-            here.all().any(|consumer| broker.consumer_wants(consumer, queue, id))
+            // If the last consumer has just left, the group waits for its next owner.
+            here.is_empty() || here.all().any(|consumer| broker.consumer_wants(consumer, queue, id))
         }
         Owner::Unsettled(key) => offer(&mut broker.storage.state, queue, id, key),
     }

@@ -23,7 +23,7 @@ use postroad_model::definition::topics_of_queue;
 use postroad_model::id::{BrokerId, EventId, StoreKey};
 use postroad_network::ownership::{Assignment, GRACE_MS, KeySet, Peers};
 use postroad_record::Record;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// Milliseconds after which a neighbour that has refused keyed messages is asked again which of them it has.
@@ -119,9 +119,19 @@ pub(crate) struct Trails {
     since: u64,
     /// Keys of which an unreachable owner may hold messages. Later ones take no route, and their trails stay.
     blocked: KeySet,
+    /// Keys of which a connection has skipped a relayed message, because that one takes another route. A later message with another
+    /// path could overtake it here.
+    skipped: BTreeMap<ConnId, KeySet>,
 }
 
 impl Trails {
+    fn is_empty(&self) -> bool {
+        self.all.is_empty()
+            && (self.rerouted | self.blocked).is_empty()
+            && self.keepers.is_empty()
+            && self.skipped.is_empty()
+    }
+
     /// The trail for a neighbour and an owner, which is added if it is new.
     fn trail(&mut self, to: &Arc<str>, owner: BrokerId) -> &mut Trail {
         let known = self.all.iter().position(|trail| trail.owner == Some(owner) && trail.to == *to);
@@ -199,14 +209,28 @@ pub(crate) fn may_cross(
         return false;
     }
     let to = links.of_conn(conn).and_then(Link::neighbour_name);
-    let Some(keys) = trails.all.iter().map(|trail| trail.keys_against(to, owner)).find(|keys| keys.has(key))
-    else {
+    let against = trails.all.iter().map(|trail| trail.keys_against(to, owner));
+    let Some(keys) = against.chain(trails.skipped.get(&conn).copied()).find(|keys| keys.has(key)) else {
         return true;
     };
     // One recall serves all keys of that trail.
     let keys = keys & remote_keys(&storage.state.stores[queue]);
     reroute(storage, queue, keys);
     false
+}
+
+/// The route over a connection has skipped a message for a remote owner, because another route is better for it.
+pub(crate) fn note_skipped(state: &mut State, queue: StoreKey, id: EventId, conn: ConnId) {
+    if replay::passed(state.stores[queue].log[id].event()).is_some()
+        && let Some(key) = key_of(state, queue, id)
+    {
+        state.links.trails.entry(queue).or_default().skipped.entry(conn).or_default().insert(key);
+    }
+}
+
+/// The routes of a queue look at all of its messages again.
+pub(crate) fn forget_skipped(state: &mut State, queue: StoreKey) {
+    state.links.trails.entry(queue).and_modify(|trails| trails.skipped.clear());
 }
 
 /// Recalls the key of a relayed message that has no route onward. Returns false if it could not go home that way.
@@ -438,6 +462,10 @@ pub(super) fn forget(broker: &mut Broker, queue: StoreKey, keys: KeySet) {
     let Some(trails) = links.trails.get_mut(&queue) else { return };
     let was_waiting = !(trails.rerouted & keys).is_empty();
     trails.rerouted = trails.rerouted - keys;
+    trails.skipped.retain(|_, skipped| {
+        *skipped = *skipped - keys;
+        !skipped.is_empty()
+    });
     // An owner of release 0.3 makes no claim for a recall.
     let awaits_relay = |trail: &&Trail| {
         let is_relay = |owner| links.named_brokers.get(&trail.to) != Some(&owner);
@@ -489,7 +517,7 @@ fn remove(broker: &mut Broker, queue: StoreKey, select: impl Fn(&mut Trail, KeyS
         !trail.keys.is_empty()
     });
     trails.rerouted = trails.rerouted - freed;
-    if trails.all.is_empty() && (trails.rerouted | trails.blocked).is_empty() && trails.keepers.is_empty() {
+    if trails.is_empty() {
         links.trails.remove(&queue);
     }
     stored::write(&mut broker.storage, records);

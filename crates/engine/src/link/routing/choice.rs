@@ -13,7 +13,7 @@ use crate::link::peer::connect::Link;
 use crate::link::routing::stays;
 use crate::message::bodies::Sight;
 use crate::queue::dispatch::{Choice, Found};
-use crate::queue::groups::group_number;
+use crate::queue::groups::{bucket_of, group_number};
 use crate::queue::routes::{RemoteConsumers, Route};
 use crate::queue::search::{FirstUnread, Unread, waits_for_group};
 use crate::scheduler::mix;
@@ -233,7 +233,11 @@ fn admit_to_route(broker: &mut Broker, key: StoreKey, conn: crate::ConnId, id: E
         return Err(if owner::holds_up_queue(state, &state.stores[key], id) { No::Later } else { No::Never });
     }
     let priority = priority_of(&mut broker.storage.state, key, conn, (id, owner))?;
-    check_one_way(&mut broker.storage.state, key, conn, (id, owner))?;
+    check_one_way(&mut broker.storage.state, key, conn, (id, owner)).inspect_err(|_| {
+        if matches!(owner, Owner::There(_)) {
+            trail::note_skipped(&mut broker.storage.state, key, id, conn);
+        }
+    })?;
     let waits = if let Owner::There(owner) = owner {
         !trail::may_cross(&mut broker.storage, key, id, conn, owner)
     } else {
@@ -266,6 +270,8 @@ fn check_one_way(
         _ if queue.routes.assignment().is_some_and(|it| it.is_exclusive()) => None,
         _ if queue.is_exclusive() || queue.settings.forwarding.divert != Divert::WhenFull => None,
         None if state.bodies.sight(body) == Sight::Away => return Err(No::Unread),
+        // Groups of one bucket have one trail, and would recall each other from different routes.
+        message if matches!(owner, Owner::There(_)) => message.and_then(bucket_of).map(u64::from),
         message => match message.and_then(group_number) {
             None => return Ok(()),
             group => group,

@@ -17,6 +17,7 @@ use crate::store::stores::Peek;
 use crate::topic::{network, virtual_topic};
 use postroad_model::definition::topics_of_queue;
 use postroad_model::id::{BrokerId, FlowKey, StoreKey};
+use postroad_network::ownership::is_local;
 use postroad_network::{Key, Value, Wanted};
 use postroad_record::MadeBy;
 use std::collections::{BTreeMap, BTreeSet};
@@ -183,6 +184,8 @@ fn wanted(broker: &Broker, key: StoreKey) -> Option<Wanted> {
     let copies = || stays::copies_into(&broker.storage.state, key);
     let mut wanted = (count > 0).then(|| Wanted::of_queue(count, selectors).with_copies(copies()))?;
     wanted.idle = queue.routes.told_idle;
+    let state = &broker.storage.state;
+    wanted.durable = queue.is_exclusive() && !is_local(state.compatibility, &state.stores[key].name);
     Some(wanted)
 }
 

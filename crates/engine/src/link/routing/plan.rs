@@ -4,7 +4,7 @@ use crate::access::Subject;
 use crate::broker::Broker;
 use crate::link::Links;
 use crate::link::flow::sender;
-use crate::link::owner::agree;
+use crate::link::owner::{agree, trail};
 use crate::link::routing::demand;
 use crate::queue::routes::{RemoteConsumers, SHARE};
 use crate::scheduler::Task;
@@ -81,6 +81,7 @@ pub(crate) fn plan_routes(broker: &mut Broker, key: StoreKey) {
         broker.storage.state.stores[key].expect_queue_mut().offer_all_again();
     }
     broker.restart_routes(key);
+    trail::forget_skipped(&mut broker.storage.state, key);
     let flows = broker.storage.state.links.outflows.of_queue(key).map(|flow| flow.key);
     let unwanted: Vec<FlowKey> = flows.filter(|flow| !wanted.contains_key(flow)).collect();
     for flow in unwanted {
@@ -147,6 +148,7 @@ fn wanted_by(
             selectors,
             copies: wanting.wanted.copies.to_vec(),
             is_idle: wanting.wanted.idle,
+            is_exclusive: wanting.wanted.durable,
             always_over: None,
         });
         consumers.push(u64::from(wanting.wanted.consumers));
@@ -158,6 +160,7 @@ fn wanted_by(
             selectors: Vec::new(),
             copies: Vec::new(),
             is_idle: false,
+            is_exclusive: false,
             always_over,
         });
         consumers.push(1);
@@ -211,4 +214,13 @@ impl Links {
 /// Whether a queue of this name has routes as soon as it is there.
 pub(crate) fn may_leave(state: &State, queue: &str) -> bool {
     state.links.demand.is_elsewhere(queue) || state.links.always_takes(queue)
+}
+
+/// Whether a neighbour is known to send the messages of a queue here only for consumers, and not over a static link.
+#[cold]
+pub(crate) fn is_sent_on_demand(state: &State, neighbour: BrokerId, queue: &str) -> bool {
+    let links = state.links.network.iter().flat_map(|network| network.links_of(neighbour));
+    let mut links = links.filter(|link| link.to == BrokerId(state.broker_id)).peekable();
+    links.peek().is_some()
+        && links.all(|link| link.limits.crossing(DestinationKind::Queue, queue) != Crossing::Always)
 }

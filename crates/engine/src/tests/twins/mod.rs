@@ -9,7 +9,15 @@
 //! the number of deliveries. Every delivery is checked for order. At compatibility 0.4, one or two brokers
 //! that do not divide the network are down for up to 65 seconds, while consumers move and another broker restarts.
 //! Keys with nothing in doubt must be served meanwhile, and `net stuck` must list the queues that wait.
+//! Other absences divide the network. Each partition then has its own consumer of a key (NET-1304), and order must still hold.
 
+mod deeds;
+mod found;
+
+use self::deeds::{
+    Absence, Cause, Deed, Disturbance, Division, Outage, absent_deed, deed, disturbed_deed, dividing_deed,
+    grouped_deed,
+};
 use super::broker::Broker;
 use super::histories::config;
 use super::meaning::{play, stuck};
@@ -36,158 +44,6 @@ const CONFIRMED_MS: u64 = 9_000;
 /// The name of messages without a group.
 const NO_GROUP: u8 = 5;
 
-#[derive(Clone, Debug)]
-enum Deed {
-    /// `count` messages with one message-id or group, each of which fails `failures` times. A third of the sends are not persistent.
-    Send { site: usize, queue: usize, count: usize, name: u8, failures: u32 },
-    /// One message for each of these groups, without a pause.
-    Mix { site: usize, names: Vec<u8> },
-    /// A consumer attaches. It takes so many messages, and then hangs.
-    Attach { site: usize, queue: usize, credit: u64 },
-    /// One of the consumers leaves.
-    Leave(usize),
-    /// A second passes.
-    Wait,
-    /// Something interrupts a producer, which sends before, during and after it.
-    Disturb { site: usize, queue: usize, name: u8, by: Disturbance },
-}
-
-#[derive(Clone, Copy, Debug)]
-enum Disturbance {
-    Outage(Outage),
-    Absence(Absence),
-    /// An operator drains or stops a link that has an alternative, and starts it again.
-    Maintenance {
-        link: usize,
-        drains: bool,
-        steps: usize,
-    },
-    /// The queue is paused at a site for a while.
-    Pause(usize),
-    /// The producer rests until a leaf has stopped watching the queue.
-    Rest,
-    /// The queue is purged at all brokers.
-    Purge,
-}
-
-/// A broker crashes after the first messages have made so many `steps`, and is down for `seconds`.
-#[derive(Clone, Copy, Debug)]
-struct Absence {
-    broker: usize,
-    steps: usize,
-    seconds: u64,
-    /// A consumer that leaves before those steps, so that messages are returning.
-    has_left: Option<usize>,
-    /// A second broker that crashes so many steps later, and is down as long.
-    second: Option<(usize, usize)>,
-    /// A consumer that leaves meanwhile.
-    leaves: Option<usize>,
-    /// A broker that restarts meanwhile.
-    restarts: Option<usize>,
-    /// The site at which the consumers of these brokers attach again. Without one they wait for their own brokers.
-    moves_to: Option<usize>,
-}
-
-/// A link fails after the first messages have made so many `steps`, and returns after `seconds` if there is another route.
-#[derive(Clone, Copy, Debug)]
-struct Outage {
-    link: usize,
-    steps: usize,
-    seconds: u64,
-    cause: Cause,
-    /// A consumer that leaves meanwhile.
-    leaves: Option<usize>,
-    /// A broker that crashes at the end of that time, and the seconds for which it is down.
-    later: Option<(usize, u64)>,
-}
-
-/// Each variant has an end of the link.
-#[derive(Clone, Copy, Debug)]
-enum Cause {
-    /// That broker crashes, and its consumers attach again.
-    Crash(usize),
-    /// That broker notices a cut first.
-    Cut(usize),
-}
-
-/// Deeds with persistent messages whose deliveries do not fail, and with disturbances.
-fn disturbed_deed() -> impl Strategy<Value = Deed> {
-    let queue = || prop::sample::select(vec![0, SOLO, SOLO, GROUPED, GROUPED]);
-    let seconds = prop::sample::select(vec![0, 2, 12]);
-    let cause = prop_oneof![(0..2usize).prop_map(Cause::Crash), (0..2usize).prop_map(Cause::Cut)];
-    let (leaves, later) = (prop::option::weighted(0.3, 0..8usize), prop::option::of((0..5usize, 0..4u64)));
-    let outage = (0..12usize, 0..9usize, seconds, cause, leaves, later).prop_map(
-        |(link, steps, seconds, cause, leaves, later)| {
-            Disturbance::Outage(Outage { link, steps, seconds, cause, leaves, later })
-        },
-    );
-    let maintenance = (0..12usize, any::<bool>(), 0..5usize)
-        .prop_map(|(link, drains, steps)| Disturbance::Maintenance { link, drains, steps });
-    let pause = (0..SITES).prop_map(Disturbance::Pause);
-    let by = prop_oneof![8 => outage, 2 => maintenance, 1 => pause, 2 => Just(Disturbance::Rest), 1 => Just(Disturbance::Purge)];
-    prop_oneof![
-        4 => (0..SITES, queue(), 0..2u8, by).prop_map(|(site, queue, name, by)| Deed::Disturb { site, queue, name, by }),
-        3 => (0..SITES, queue(), prop::sample::select(vec![0, 3, 1_000]))
-            .prop_map(|(site, queue, credit)| Deed::Attach { site, queue, credit }),
-        1 => (0..8usize).prop_map(Deed::Leave),
-    ]
-}
-
-/// The same, mostly with long absences.
-fn absent_deed() -> impl Strategy<Value = Deed> {
-    let queue = || prop::sample::select(vec![SOLO, GROUPED]);
-    let seconds = prop::sample::select(vec![2, 7, 7, 12, 65]);
-    let sometimes = || prop::option::weighted(0.3, 0..12usize);
-    let second = prop::option::weighted(0.25, (0..12usize, 0..9usize));
-    let moves_to = prop::option::weighted(0.7, 0..SITES);
-    let by = (0..12usize, 0..14usize, seconds, sometimes(), second, sometimes(), sometimes(), moves_to)
-        .prop_map(|(broker, steps, seconds, has_left, second, leaves, restarts, moves_to)| {
-            Disturbance::Absence(Absence {
-                broker,
-                steps,
-                seconds,
-                has_left,
-                second,
-                leaves,
-                restarts,
-                moves_to,
-            })
-        });
-    prop_oneof![
-        3 => (0..SITES, queue(), 0..3u8, by).prop_map(|(site, queue, name, by)| Deed::Disturb { site, queue, name, by }),
-        3 => (0..SITES, queue(), prop::sample::select(vec![0, 3, 1_000]))
-            .prop_map(|(site, queue, credit)| Deed::Attach { site, queue, credit }),
-        1 => disturbed_deed(),
-    ]
-}
-
-fn deed() -> impl Strategy<Value = Deed> {
-    let (credit, failures) =
-        (prop::sample::select(vec![0, 1, 3, 1_000]), prop::sample::select(vec![0, 0, 1, 2, 3]));
-    prop_oneof![
-        3 => (0..SITES, 0..4usize, 1..7usize, 0..3u8, failures)
-            .prop_map(|(site, queue, count, name, failures)| Deed::Send { site, queue, count, name, failures }),
-        1 => mix(),
-        3 => (0..SITES, 0..4usize, credit).prop_map(|(site, queue, credit)| Deed::Attach { site, queue, credit }),
-        2 => (0..8usize).prop_map(Deed::Leave),
-    ]
-}
-
-fn mix() -> impl Strategy<Value = Deed> {
-    (0..SITES, prop::collection::vec(0..=NO_GROUP, 2..7)).prop_map(|(site, names)| Deed::Mix { site, names })
-}
-
-/// Deeds that mostly leave the queue of groups one consumer.
-fn grouped_deed() -> impl Strategy<Value = Deed> {
-    let attach = (0..SITES, prop::sample::select(vec![3, 1_000]));
-    prop_oneof![
-        4 => mix(),
-        2 => attach.prop_map(|(site, credit)| Deed::Attach { site, queue: GROUPED, credit }),
-        2 => (0..8usize).prop_map(Deed::Leave),
-        2 => Just(Deed::Wait),
-    ]
-}
-
 /// For each broker but the first: the earlier one that it is linked with, perhaps a second one, and the links' `prefetch`.
 pub(super) type Shape = Vec<(usize, Option<usize>, u32)>;
 
@@ -203,7 +59,7 @@ fn mesh() -> impl Strategy<Value = Shape> {
 }
 
 /// Two linked hubs, and three brokers that are linked with one of them or with both. The last two or three are leaves.
-fn hubs() -> impl Strategy<Value = (Shape, usize)> {
+pub(super) fn hubs() -> impl Strategy<Value = (Shape, usize)> {
     let site = (0..2usize, prop::bool::weighted(0.8), prop::sample::select(vec![1, 2, 1_000]))
         .prop_map(|(hub, has_both, prefetch)| (hub, has_both.then_some(1 - hub), prefetch));
     let shape = prop::collection::vec(site, SITES).prop_map(|sites| [vec![(0, None, 1_000)], sites].concat());
@@ -290,6 +146,10 @@ struct World {
     /// The time until which other brokers may count a consumer of the queue of groups that has left.
     lingers_until: u64,
     is_disturbed: bool,
+    /// The messages before this one may have been purged. Which ones depends on the consumers that have restarted.
+    purged: usize,
+    /// Whether partitions may have their own owners.
+    is_divided: bool,
     /// Whether the queue of groups has `divert = "never"` at every broker.
     never_diverts: bool,
 }
@@ -315,6 +175,8 @@ impl World {
             latest,
             lingers_until: 0,
             is_disturbed: false,
+            purged: 0,
+            is_divided: false,
             never_diverts: false,
         };
         for (site, (name, settings)) in (0..SITES).flat_map(|site| QUEUES.map(|queue| (site, queue))) {
@@ -403,6 +265,11 @@ impl World {
                     self.note_rivals();
                 }
             }
+            Deed::LeaveAll => {
+                while !self.clients.is_empty() {
+                    self.begin(&Deed::Leave(0))?;
+                }
+            }
             Deed::Leave(_) if self.clients.is_empty() => {}
             Deed::Leave(which) => {
                 let Client { name, site, queue, .. } = self.clients.remove(which % self.clients.len());
@@ -477,6 +344,7 @@ impl World {
                     perform(broker, &format!("purge {name}"));
                 }
                 self.sent.iter_mut().filter(|sent| sent.queue == queue).for_each(|sent| sent.is_done = true);
+                self.purged = self.sent.len();
                 self.begin(send)
             }
         }
@@ -488,9 +356,10 @@ impl World {
         };
         absence.has_left.iter().try_for_each(|which| self.begin(&Deed::Leave(*which)))?;
         let mut lost = Vec::new();
-        self.net.down = self.crash_one(absence.broker, absence.steps, &mut lost)?;
-        if let Some((broker, steps)) = absence.second {
-            self.net.also_down = self.crash_one(broker, steps, &mut lost)?;
+        self.is_divided = absence.division.is_some();
+        self.net.down = self.stop_one((absence.broker, absence.steps), absence.division, &mut lost)?;
+        if let Some(second) = absence.second {
+            self.net.also_down = self.stop_one(second, absence.division, &mut lost)?;
         }
         let now = self.net.brokers[0].now.mono;
         let recent = self.sent.iter().filter(|sent| !sent.is_done || now < sent.delivered_at + CONFIRMED_MS);
@@ -514,29 +383,51 @@ impl World {
             }
         }
         self.pass(1_000, absence.seconds)?;
-        if absence.seconds >= 12 {
+        if absence.seconds >= 12 && !self.is_divided {
             self.check_service(&in_doubt, first_later)?;
         }
         (self.net.down, self.net.also_down) = (None, None);
         self.pass(500, 2)?;
         // Consumers at different brokers have an order only if each broker has heard of the earlier ones.
-        lost.iter().try_for_each(|attach| self.begin(attach).and_then(|()| self.work()))
+        lost.iter().try_for_each(|attach| self.begin(attach).and_then(|()| self.work()))?;
+        if self.is_divided { self.reunite(send) } else { Ok(()) }
     }
 
-    /// After so many steps, crashes one of the brokers that the others can do without. Adds its consumers to `lost`.
-    fn crash_one(
+    /// After a division, the clocks decide which consumer keeps a key. All attach again, so that the model knows the owners.
+    fn reunite(&mut self, send: &Deed) -> Result<(), TestCaseError> {
+        self.begin(send)?;
+        self.owners.clear();
+        if self.clients.iter().all(|client| client.credit == 1_000) {
+            self.come_to_rest()?;
+        }
+        let again = |&Client { site, queue, credit, .. }: &Client| Deed::Attach { site, queue, credit };
+        let attaches: Vec<Deed> = self.clients.iter().map(again).collect();
+        self.begin(&Deed::LeaveAll)?;
+        self.pass(500, 2)?;
+        self.is_divided = false;
+        attaches.iter().try_for_each(|attach| self.begin(attach).and_then(|()| self.work()))
+    }
+
+    /// After so many steps, stops a broker. Without a division, it is one that the others can do without. Adds its consumers to `lost`.
+    fn stop_one(
         &mut self,
-        which: usize,
-        steps: usize,
+        (which, steps): (usize, usize),
+        division: Option<Division>,
         lost: &mut Vec<Deed>,
     ) -> Result<Option<usize>, TestCaseError> {
         for _ in 0..steps {
             self.net.step_all();
         }
         self.answer()?;
-        let brokers: Vec<usize> = (0..self.net.brokers.len()).filter(|it| self.may_be_absent(*it)).collect();
+        let may_stop =
+            |broker: &usize| (self.is_divided && !self.links.is_empty()) || self.may_be_absent(*broker);
+        let brokers: Vec<usize> = (0..self.net.brokers.len()).filter(may_stop).collect();
         let broker = brokers.get(which % brokers.len().max(1)).copied();
-        lost.extend(broker.into_iter().flat_map(|broker| self.restart(broker)));
+        match broker {
+            Some(broker) if division == Some(Division::Isolation) => self.net.cut_at(&[broker]),
+            Some(broker) => lost.extend(self.restart(broker)),
+            None => {}
+        }
         Ok(broker)
     }
 
@@ -738,11 +629,12 @@ impl World {
         let sent = &mut self.sent[number];
         prop_assert!(!sent.is_done, "message {number} is delivered after its end");
         if let Some(key) = sent.key() {
-            let first =
-                self.clients.iter().find(|client| client.queue == sent.queue).filter(|_| sent.queue == SOLO);
-            let owner =
-                self.owners.entry(key).or_insert_with(|| first.map_or(consumer, |it| &it.name).to_owned());
-            prop_assert_eq!(owner.as_str(), consumer, "the consumer of message {}", number);
+            if !self.is_divided {
+                let first = self.clients.iter().find(|client| client.queue == SOLO).filter(|_| key.0 == SOLO);
+                let first = || first.map_or(consumer, |it| &it.name).to_owned();
+                let owner = self.owners.entry(key).or_insert_with(first);
+                prop_assert_eq!(owner.as_str(), consumer, "the consumer of message {}", number);
+            }
             let before =
                 sent.counts.is_empty().then(|| self.latest.insert((key, sent.site), number)).flatten();
             prop_assert!(before < Some(number), "message {number} comes after {before:?}");
@@ -768,7 +660,7 @@ impl World {
         play(&mut self.net, "pass 3");
         self.come_to_rest()?;
         let mut yielded = BTreeMap::<String, Vec<u32>>::new();
-        for (number, sent) in self.sent.iter().enumerate() {
+        for (number, sent) in self.sent.iter().enumerate().skip(self.purged) {
             let name = if sent.queue == ONCE { format!("m{}", sent.name) } else { number.to_string() };
             yielded.entry(name).or_default().extend(&sent.counts);
         }
@@ -804,6 +696,11 @@ proptest! {
     }
 
     #[test]
+    fn a_divided_network_yields_what_one_broker_yields(shape in prop_oneof![shape(), mesh()], deeds in prop::collection::vec(dividing_deed(), 4..10)) {
+        agree_if_disturbed(World::new(&shape).at_compatibility_0_4(), &deeds)?;
+    }
+
+    #[test]
     fn a_disturbed_mesh_yields_what_one_broker_yields(shape in mesh(), deeds in prop::collection::vec(disturbed_deed(), 4..14)) {
         agree_if_disturbed(World::new(&shape), &deeds)?;
     }
@@ -823,80 +720,22 @@ proptest! {
     }
 
     #[test]
+    fn divided_leaves_yield_what_one_broker_yields((shape, leaves) in hubs(), deeds in prop::collection::vec(dividing_deed(), 4..10)) {
+        agree_if_disturbed(World::with_leaves(&shape, leaves).at_compatibility_0_4(), &deeds)?;
+    }
+
+    #[test]
     fn disturbed_leaves_yield_what_one_broker_yields((shape, leaves) in hubs(), deeds in prop::collection::vec(disturbed_deed(), 4..14)) {
         agree_if_disturbed(World::with_leaves(&shape, leaves), &deeds)?;
     }
 }
 
 fn agree_if_disturbed(world: World, deeds: &[Deed]) -> Result<(), TestCaseError> {
-    // Which messages a purge still finds depends on the consumers that have restarted.
-    let last_purge =
-        deeds.iter().rposition(|deed| matches!(deed, Deed::Disturb { by: Disturbance::Purge, .. }));
-    let bursts =
-        deeds[..last_purge.map_or(0, |at| at + 1)].iter().filter(|deed| matches!(deed, Deed::Disturb { .. }));
-    let purged = 12 * bursts.count();
     let deliveries = |(counts, dead): Yield| {
-        let later = counts.into_iter().filter(|(number, _)| number.parse::<usize>().unwrap() >= purged);
-        (later.map(|(number, counts)| (number, counts.len())).collect::<Vec<_>>(), dead)
+        (counts.into_iter().map(|(number, counts)| (number, counts.len())).collect::<Vec<_>>(), dead)
     };
     let alone = World::new(&Shape::new()).run(deeds);
     prop_assert!(alone.is_ok(), "on one broker: {alone:?}");
     prop_assert_eq!(deliveries(world.run(deeds)?), deliveries(alone?));
     Ok(())
-}
-
-fn agree(shape: &Shape, deeds: &[Deed]) {
-    assert_eq!(World::new(shape).run(deeds).unwrap(), World::new(&Shape::new()).run(deeds).unwrap());
-}
-
-const fn attach(site: usize, credit: u64) -> Deed {
-    Deed::Attach { site, queue: SOLO, credit }
-}
-
-const fn send(site: usize, count: usize) -> Deed {
-    Deed::Send { site, queue: SOLO, count, name: 0, failures: 0 }
-}
-
-#[test]
-fn waiting_consumers_follow_in_the_order_of_their_attach_whatever_the_clocks_say() {
-    agree(&vec![(0, None, 1)], &[attach(1, 0), attach(0, 0), attach(1, 0), send(0, 1), attach(0, 1)]);
-}
-
-#[test]
-fn the_demand_of_an_exclusive_consumer_that_has_left_draws_no_messages() {
-    let triangle = vec![(0, None, 1), (1, Some(0), 1)];
-    agree(&triangle, &[send(0, 3), attach(2, 0), Deed::Leave(0), attach(1, 1)]);
-}
-
-#[test]
-fn the_first_consumer_at_an_idle_leaf_waits_for_leftovers_that_came_over_two_routes() {
-    let quiet = Absence {
-        broker: 0,
-        steps: 0,
-        seconds: 7,
-        has_left: None,
-        second: None,
-        leaves: None,
-        restarts: None,
-        moves_to: None,
-    };
-    let absent =
-        |site, queue, name, absence| Deed::Disturb { site, queue, name, by: Disturbance::Absence(absence) };
-    let deeds = [
-        attach(0, 3),
-        attach(0, 3),
-        Deed::Attach { site: 1, queue: GROUPED, credit: 0 },
-        absent(2, GROUPED, 0, Absence { broker: 11, restarts: Some(3), ..quiet }),
-        Deed::Attach { site: 0, queue: GROUPED, credit: 1_000 },
-        absent(
-            1,
-            GROUPED,
-            1,
-            Absence { broker: 2, seconds: 65, has_left: Some(10), moves_to: Some(0), ..quiet },
-        ),
-        absent(2, SOLO, 2, Absence { broker: 10, steps: 2, leaves: Some(1), restarts: Some(6), ..quiet }),
-        absent(0, SOLO, 0, Absence { broker: 8, steps: 6, seconds: 65, ..quiet }),
-    ];
-    let shape = vec![(0, None, 1_000), (0, Some(1), 1), (0, Some(1), 1), (0, Some(1), 2)];
-    agree_if_disturbed(World::with_leaves(&shape, 2).at_compatibility_0_4(), &deeds).unwrap();
 }

@@ -1,0 +1,101 @@
+//! Histories in which the twins have differed.
+
+use super::deeds::{Absence, Deed, Disturbance, Division};
+use super::{GROUPED, SOLO, Shape, World, agree_if_disturbed};
+
+fn agree(shape: &Shape, deeds: &[Deed]) {
+    assert_eq!(World::new(shape).run(deeds).unwrap(), World::new(&Shape::new()).run(deeds).unwrap());
+}
+
+const fn attach(site: usize, credit: u64) -> Deed {
+    Deed::Attach { site, queue: SOLO, credit }
+}
+
+const fn send(site: usize, count: usize) -> Deed {
+    Deed::Send { site, queue: SOLO, count, name: 0, failures: 0 }
+}
+
+#[test]
+fn waiting_consumers_follow_in_the_order_of_their_attach_whatever_the_clocks_say() {
+    agree(&vec![(0, None, 1)], &[attach(1, 0), attach(0, 0), attach(1, 0), send(0, 1), attach(0, 1)]);
+}
+
+#[test]
+fn the_demand_of_an_exclusive_consumer_that_has_left_draws_no_messages() {
+    let triangle = vec![(0, None, 1), (1, Some(0), 1)];
+    agree(&triangle, &[send(0, 3), attach(2, 0), Deed::Leave(0), attach(1, 1)]);
+}
+
+const QUIET: Absence = Absence {
+    broker: 0,
+    steps: 0,
+    seconds: 7,
+    has_left: None,
+    second: None,
+    leaves: None,
+    restarts: None,
+    moves_to: None,
+    division: None,
+};
+const CRASH: Absence = Absence { seconds: 2, division: Some(Division::Crash), ..QUIET };
+const ISOLATION: Absence = Absence { division: Some(Division::Isolation), ..CRASH };
+
+const fn absent(site: usize, queue: usize, name: u8, absence: Absence) -> Deed {
+    Deed::Disturb { site, queue, name, by: Disturbance::Absence(absence) }
+}
+
+#[test]
+fn an_exclusive_consumer_whose_broker_has_just_connected_draws_no_messages_before_its_claim() {
+    let both_down = Absence { broker: 7, seconds: 65, second: Some((3, 5)), ..CRASH };
+    let deeds = [
+        absent(1, SOLO, 0, Absence { broker: 10, ..ISOLATION }),
+        attach(2, 0),
+        attach(0, 1_000),
+        absent(1, GROUPED, 1, both_down),
+    ];
+    agree_if_disturbed(World::new(&vec![(1, None, 2), (1, Some(1), 1)]).at_compatibility_0_4(), &deeds)
+        .unwrap();
+}
+
+#[test]
+fn the_demand_of_an_exclusive_consumer_from_before_a_restart_draws_no_messages() {
+    let deeds = [
+        attach(2, 3),
+        attach(0, 0),
+        absent(0, SOLO, 0, Absence { broker: 11, ..ISOLATION }),
+        absent(2, SOLO, 2, Absence { broker: 4, leaves: Some(5), moves_to: Some(1), ..CRASH }),
+    ];
+    let shape = vec![(0, None, 1_000), (0, None, 1_000), (0, Some(1), 2), (0, Some(1), 2)];
+    agree_if_disturbed(World::with_leaves(&shape, 2).at_compatibility_0_4(), &deeds).unwrap();
+}
+
+#[test]
+fn the_first_consumer_at_an_idle_leaf_waits_for_leftovers_that_came_over_two_routes() {
+    let deeds = [
+        attach(0, 3),
+        attach(0, 3),
+        Deed::Attach { site: 1, queue: GROUPED, credit: 0 },
+        absent(2, GROUPED, 0, Absence { broker: 11, restarts: Some(3), ..QUIET }),
+        Deed::Attach { site: 0, queue: GROUPED, credit: 1_000 },
+        absent(
+            1,
+            GROUPED,
+            1,
+            Absence { broker: 2, seconds: 65, has_left: Some(10), moves_to: Some(0), ..QUIET },
+        ),
+        absent(2, SOLO, 2, Absence { broker: 10, steps: 2, leaves: Some(1), restarts: Some(6), ..QUIET }),
+        absent(0, SOLO, 0, Absence { broker: 8, steps: 6, seconds: 65, ..QUIET }),
+    ];
+    let shape = vec![(0, None, 1_000), (0, Some(1), 1), (0, Some(1), 1), (0, Some(1), 2)];
+    agree_if_disturbed(World::with_leaves(&shape, 2).at_compatibility_0_4(), &deeds).unwrap();
+}
+
+#[test]
+fn hubs_that_disagree_about_demand_from_before_a_restart_do_not_make_groups_change_hands_endlessly() {
+    let deeds = [
+        Deed::Attach { site: 1, queue: GROUPED, credit: 3 },
+        absent(1, GROUPED, 1, Absence { broker: 8, restarts: Some(10), moves_to: Some(2), ..CRASH }),
+    ];
+    let shape = vec![(0, None, 1_000), (0, Some(1), 1_000), (0, None, 2), (1, Some(0), 1)];
+    agree_if_disturbed(World::with_leaves(&shape, 3).at_compatibility_0_4(), &deeds).unwrap();
+}
