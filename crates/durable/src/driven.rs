@@ -85,6 +85,15 @@ impl Driven {
         }
     }
 
+    /// As [`Engine::must_wait`].
+    #[inline]
+    pub(crate) fn must_wait(&mut self, now: Now, command: &Command) -> bool {
+        if let Some(twin) = &mut self.twin {
+            twin.engine.must_wait(now, command);
+        }
+        self.engine.must_wait(now, command)
+    }
+
     /// As [`Engine::handle`].
     pub(crate) fn handle(&mut self, now: Now, command: Command) {
         if let Some(twin) = &mut self.twin {

@@ -122,6 +122,12 @@ impl<R> DurableEngine<R> {
         self.engine.handle(now, Command::Disconnect { conn });
     }
 
+    /// As [`Engine::must_wait`].
+    #[inline]
+    pub fn must_wait(&mut self, now: Now, command: &Command) -> bool {
+        self.engine.must_wait(now, command)
+    }
+
     /// Handles a command of a connection.
     pub fn handle(&mut self, now: Now, command: Command) {
         self.engine.handle(now, command);

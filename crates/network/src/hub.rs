@@ -6,6 +6,7 @@ use crate::graph::Graph;
 use crate::role::{Role, Watch};
 use crate::say::{Holds, Origin, Part, Version, View};
 use crate::selection::{Index, Place, Queues, of_queue};
+use crate::subscriptions::{Clients, Redact, is_of_queue};
 use crate::table::PIECE;
 use crate::wire::entry_digest;
 use postroad_model::id::BrokerId;
@@ -57,6 +58,7 @@ pub(crate) struct Hub {
     /// With the table's topology for which it was built.
     index: Option<(u64, Index)>,
     queues: Queues,
+    clients: Option<Clients>,
 }
 
 impl Hub {
@@ -140,8 +142,14 @@ impl Hub {
         }
         let of_queues =
             touched.iter().filter(|key| matches!(key, Key::Queue(_) | Key::Owner(_) | Key::Watch(_)));
-        for queue in of_queues.map(Key::name).collect::<BTreeSet<_>>() {
+        let of_queues = of_queues.map(Key::name).filter(|name| is_of_queue(name));
+        for queue in of_queues.collect::<BTreeSet<_>>() {
             self.follow_queue(entries, queue);
+        }
+        let clients = self.clients.get_or_insert_with(|| Clients::new(entries));
+        let of_clients = touched.iter().filter(|key| key.is_confidential());
+        for watch in of_clients.flat_map(|key| clients.follow(entries, key)) {
+            self.due.extend(entries.holders(&Key::Watch(watch)).map(|(leaf, _)| leaf));
         }
     }
 
@@ -163,8 +171,18 @@ impl Hub {
     }
 
     /// Works out the differences for the leaves that are due. Those of a leaf with unsent messages wait.
-    pub(crate) fn update(&mut self, entries: &Entries, graph: &Graph, own: BrokerId, now: u64) {
-        let (Some(summary), Some((_, index))) = (&self.summary, &self.index) else { return };
+    pub(crate) fn update(
+        &mut self,
+        entries: &Entries,
+        graph: &Graph,
+        own: BrokerId,
+        redact: Redact,
+        now: u64,
+    ) {
+        let (Some(summary), Some((_, index)), Some(clients)) = (&self.summary, &self.index, &self.clients)
+        else {
+            return;
+        };
         let leaves = u32::try_from(self.feeds.len()).unwrap_or(u32::MAX);
         self.due.retain(|&leaf| {
             let Some(feed) = self.feeds.get_mut(&leaf) else { return false };
@@ -176,8 +194,12 @@ impl Hub {
             let has_watches =
                 entries.is_complete(leaf) && feed.unanswered.as_ref().is_none_or(|it| seen >= it.version);
             if feed.request != 0 && has_watches {
-                let mut view =
-                    feed.select(entries, index.select(entries, &self.queues, leaf), index, leaf, now);
+                let borders = index.borders(entries, own, leaf);
+                let confidential = clients.select(entries, leaf, |key, wanted| redact(&borders, key, wanted));
+                let mut places = index.select(entries, &self.queues, leaf);
+                places.extend(confidential.keys().cloned());
+                let mut view = feed.select(entries, places, index, leaf, now);
+                view.extend(confidential);
                 index.narrow(entries, leaf, &mut view);
                 view.extend(summary.topics.iter().map(|(filter, durable)| {
                     let mut wanted = Wanted::new(1, []);

@@ -273,6 +273,14 @@ impl Leaf {
                 }
             }
         }
+        // Each hub withholds sessions and subscriptions by the filters of its own link.
+        let current = self.sources.values().filter(|it| it.is_current).flat_map(|it| it.entries.values());
+        for (broker, key, value) in current.filter(|(_, key, _)| key.is_confidential()) {
+            let known = chosen.entry(*broker).or_default().entry(key).or_insert(value);
+            if matches!(known, Value::Wanted(it) if it.payload().is_none()) {
+                *known = value;
+            }
+        }
         let behind = std::mem::take(&mut self.behind);
         for (broker, entries) in &chosen {
             let (_, is_its_own, _, version, hub) = best[broker];

@@ -3,6 +3,7 @@
 use crate::hub::Summary;
 use crate::leaf::Leaf;
 use crate::role::{Role, Watch};
+use crate::subscriptions::{Redact, watch_name};
 use crate::{Key, Name, Network};
 use postroad_model::id::BrokerId;
 
@@ -68,14 +69,14 @@ impl Network {
     }
 
     /// Works out what the attached leaves must be told. Call it before [`waiting`](Self::waiting).
-    pub fn update_views(&mut self, now: u64) {
+    pub fn update_views(&mut self, redact: Redact, now: u64) {
         if !self.hub.has_leaves() {
             self.wide.entries.touched = None;
             return;
         }
         self.refresh();
         self.hub.follow(&mut self.wide.entries, &self.ways.graph);
-        self.hub.update(&self.wide.entries, &self.ways.graph, self.own, now);
+        self.hub.update(&self.wide.entries, &self.ways.graph, self.own, redact, now);
     }
 
     /// At a leaf: asks the hubs for the entries about a queue, or stops that.
@@ -92,6 +93,17 @@ impl Network {
     #[must_use]
     pub fn awaits(&self, queue: &str) -> bool {
         self.leaf.as_ref().is_some_and(|leaf| leaf.awaits(queue))
+    }
+
+    /// At a leaf: asks the hubs for the entries with a [`Key::Session`] or a [`Key::Subscription`], or stops that.
+    pub fn watch_entries(&mut self, key: &Key, is_wanted: bool, now: u64) {
+        self.watch(&watch_name(key), is_wanted.then(Watch::default).as_ref(), now);
+    }
+
+    /// At a leaf: whether a hub is connected, and each connected one has sent the entries that were asked for with this key.
+    #[must_use]
+    pub fn has_entries(&self, key: &Key) -> bool {
+        self.leaf.as_ref().is_some_and(|leaf| leaf.is_settled() && !leaf.awaits(&watch_name(key)))
     }
 
     /// Whether the table has all that the neighbours had to say when they connected.

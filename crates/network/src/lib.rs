@@ -66,6 +66,7 @@ pub mod ownership;
 mod role;
 mod say;
 mod selection;
+mod subscriptions;
 mod table;
 #[cfg(test)]
 mod tests;
@@ -80,6 +81,7 @@ pub use foreign::{MAX_PATHS, temporary_key, temporary_of};
 pub use hub::Summary;
 pub use role::Watch;
 pub use say::{Changes, Control, Holds, Origin, Part, Say, Version, View};
+pub use subscriptions::Redact;
 pub use table::{Fault, MAX_BROKERS, MAX_TABLE};
 pub use ways::{NoWay, Way};
 pub use wire::{MAX_CONTROL, MAX_RULES};

@@ -8,6 +8,8 @@ use crate::entry::{Key, Name, Value};
 use crate::graph::Graph;
 use crate::ownership::{Mode, Statement};
 use crate::role::{Role, Watch};
+use crate::subscriptions::is_of_queue;
+use postroad_model::definition::Border;
 use postroad_model::id::BrokerId;
 use postroad_model::name::queue_pattern_matches;
 use std::collections::{BTreeMap, BTreeSet};
@@ -62,7 +64,7 @@ impl Index {
             let capabilities = entries.wanted(broker, &Key::Capabilities);
             index.has_earlier_release |= capabilities.is_some_and(|it| Mode::decode(it) == Mode::Unannounced);
             if is_router(broker) {
-                index.common.extend([(broker, Key::Capabilities), (broker, Key::Role)]);
+                index.common.extend([Key::Capabilities, Key::Role, Key::Retains].map(|key| (broker, key)));
             } else if !has_leaf_without_rules && capabilities.is_some_and(|it| !it.has_virtual_topics()) {
                 // One is enough to make the consumers of virtual topics subscribe (VT-8).
                 has_leaf_without_rules = true;
@@ -106,6 +108,7 @@ impl Index {
     pub(crate) fn depends_on(&self, entries: &Entries, key: &Key) -> bool {
         match key {
             Key::Capabilities
+            | Key::Retains
             | Key::QueuePattern(_)
             | Key::Host(_)
             | Key::Offered(_)
@@ -129,7 +132,7 @@ impl Index {
         }
         for (_, key, value) in entries.broker(leaf).into_iter().flat_map(|it| it.since(0)) {
             match (key, value) {
-                (Key::Watch(_), Some(Value::Wanted(watch))) => {
+                (Key::Watch(name), Some(Value::Wanted(watch))) if is_of_queue(name) => {
                     let watch = Watch::decode(watch);
                     match queues.get(key.name()).filter(|_| !watch.consumes) {
                         Some(shared) => places.extend(shared.iter().map(|(place, _)| place.clone())),
@@ -168,6 +171,16 @@ impl Index {
             let narrowed = Statement::narrow_all(statements.collect(), keys);
             view.extend(narrowed.map(|(broker, it)| ((broker, key.clone()), Value::Wanted(it.encode()))));
         }
+    }
+
+    /// The borders that a hub sets on its links to a leaf.
+    pub(crate) fn borders<'a>(&self, entries: &'a Entries, hub: BrokerId, leaf: BrokerId) -> Vec<&'a Border> {
+        let links = self.leaf_links.get(&leaf).into_iter().flatten().filter(|(broker, _)| *broker == hub);
+        let borders = links.filter_map(|(_, key)| match entries.get(hub, key)? {
+            Value::Link(link) => Some(&link.border),
+            Value::Wanted(_) => None,
+        });
+        borders.collect()
     }
 
     /// The entries that make a leaf a part of another one's network.

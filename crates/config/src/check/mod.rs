@@ -2,7 +2,6 @@
 //! by accident.
 
 mod joins;
-mod leaf;
 mod literals;
 mod names;
 mod reach;
@@ -30,7 +29,6 @@ pub(crate) fn draft(draft: &Draft, options: &Options, sink: &Sink<'_>) {
     reach::check(&edges, sink);
     security::check(draft, options.allow_open_remote, sink);
     resolution::check(draft, sink);
-    leaf::check(draft, sink);
 }
 
 /// A store that a name leads to.

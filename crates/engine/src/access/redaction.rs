@@ -68,6 +68,10 @@ fn passes_all_of(border: &Border, filter: &str) -> bool {
     passes(border, |rules| rules.pass_queue(&queue))
 }
 
+fn passes_any_topic(border: &Border) -> bool {
+    passes(border, |rules| rules.may_pass_topics("#"))
+}
+
 /// Removes from a message what the neighbour may not learn.
 pub(crate) fn redact(state: &mut State, peer: BrokerId, say: &mut Say) {
     let (Say::Changes { changes, .. }, Some(network)) = (say, &state.links.network) else { return };
@@ -84,7 +88,7 @@ pub(crate) fn redact(state: &mut State, peer: BrokerId, say: &mut Say) {
     if crosses("#") {
         return;
     }
-    let any_crosses = routes.lead_to(peer, |border| passes(border, |rules| rules.may_pass_topics("#")));
+    let any_crosses = routes.lead_to(peer, passes_any_topic);
     let sent = state.access.redaction.sent_claims.entry((peer, changes.broker)).or_default();
     if changes.after == 0 {
         sent.clear();
@@ -96,24 +100,35 @@ pub(crate) fn redact(state: &mut State, peer: BrokerId, say: &mut Say) {
             Some(Value::Wanted(wanted)) => wanted,
             _ => return !is_claim || sent.remove(key),
         };
-        let text = wanted.payload().unwrap_or_default();
-        if !is_claim {
-            if !serde_json::from_str::<Register>(text).is_ok_and(|register| crosses(&register.filter)) {
-                // The key is a hash. It stays, so that a broker that is cut off knows that the subscription is still in use.
-                let mut redacted = Wanted::new(wanted.consumers, []);
-                redacted.durable = wanted.durable;
-                *wanted = redacted;
-            }
-            return true;
-        }
-        let topics = takeover::topics_of_claim(text);
-        if topics.iter().any(|topic| crosses(topic)) || (topics.is_empty() && any_crosses) {
-            sent.insert(key.clone());
+        if redact_entry(key, wanted, crosses, any_crosses) {
+            sent.extend(is_claim.then(|| key.clone()));
             return true;
         }
         *value = None;
         sent.remove(key)
     });
+}
+
+/// The same for an entry in the view of a leaf, which only its own links lead to. Returns false to withhold all of it.
+pub(crate) fn redact_for_leaf(borders: &[&Border], key: &Key, wanted: &mut Wanted) -> bool {
+    let crosses = |filter: &str| borders.iter().any(|border| passes_all_of(border, filter));
+    crosses("#") || redact_entry(key, wanted, crosses, borders.iter().any(|border| passes_any_topic(border)))
+}
+
+/// Empties a definition whose topics do not cross, and returns false for such a claim.
+fn redact_entry(key: &Key, wanted: &mut Wanted, crosses: impl Fn(&str) -> bool, any_crosses: bool) -> bool {
+    let text = wanted.payload().unwrap_or_default();
+    if matches!(key, Key::Session(_)) {
+        let topics = takeover::topics_of_claim(text);
+        return topics.iter().any(|topic| crosses(topic)) || (topics.is_empty() && any_crosses);
+    }
+    if !serde_json::from_str::<Register>(text).is_ok_and(|register| crosses(&register.filter)) {
+        // The key is a hash. It stays, so that a broker that is cut off knows that the subscription is still in use.
+        let mut redacted = Wanted::new(wanted.consumers, []);
+        redacted.durable = wanted.durable;
+        *wanted = redacted;
+    }
+    true
 }
 
 /// Publishes this broker's entries again after links or their permissions have changed, so that redaction is decided anew.

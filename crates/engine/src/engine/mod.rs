@@ -490,7 +490,7 @@ impl Engine {
 }
 
 impl Storage {
-    fn set_now(&mut self, now: Now) {
+    pub(crate) fn set_now(&mut self, now: Now) {
         let before = self.state.now;
         self.state.now.mono = before.mono.max(now.mono);
         if now.wall >= before.wall {

@@ -14,7 +14,6 @@ use crate::link::routing::stranded::Stranded;
 use crate::scheduler::{Task, mix};
 use crate::state::State;
 use crate::storage::Storage;
-use crate::topic::network;
 use postroad_model::definition::{BridgeSettings, Crossing, Definition, DestinationKind, Noun};
 use postroad_model::id::{BrokerId, StoreKey, digest};
 use postroad_model::name::shorten;
@@ -83,10 +82,10 @@ pub(crate) fn may_start(state: &State) -> bool {
         let mut definitions = state.definitions.values();
         definitions.any(|it| matches!(&it.definition, Definition::Bridge(bridge) if has_topics(bridge)))
     };
-    let is_barred = state.settings.leaf && (has_activemq || network::is_on(state) || has_bridge());
+    let is_barred = state.settings.leaf && (has_activemq || has_bridge());
     if is_barred {
         tracing::warn!(
-            "[broker] leaf is ignored, because this broker has a link to ActiveMQ, a bridge for topics, or a topic with network subscriptions"
+            "[broker] leaf is ignored, because this broker has a link to ActiveMQ or a bridge for topics"
         );
     }
     state.settings.leaf && !is_barred

@@ -86,6 +86,13 @@ fn key_for(client: &str) -> Key {
     Key::Session(client.into())
 }
 
+/// Whether this broker has a claim to a client id, or would have one if another broker had.
+pub(crate) fn has_claim(state: &State, client: &str) -> bool {
+    let sessions = &state.sessions;
+    sessions.by_client.get(client).is_some_and(|key| sessions.all[key].opened != 0)
+        || sessions.claims.cleaning.contains_key(client)
+}
+
 /// The claims of other brokers. One that does not read says nothing.
 fn hear(state: &State, client: &str) -> Vec<(BrokerId, Claim)> {
     let entries = state.links.network.iter().flat_map(|network| network.wanting(&key_for(client)));
@@ -186,6 +193,9 @@ impl SessionManager<'_> {
     pub(crate) fn review_claims(&mut self) -> bool {
         for _ in 0..AT_ONCE {
             let Some(client) = self.state().sessions.claims.due.pop_first() else { return false };
+            if has_claim(self.state(), &client) {
+                network::watch::begin(self.state(), &key_for(&client));
+            }
             let heard = hear(self.state(), &client);
             heard.iter().for_each(|(broker, claim)| self.give_way(&client, *broker, claim));
             self.tell_claim(&client, &heard);

@@ -105,6 +105,8 @@ pub(super) struct Broker {
     pub auto_sync: bool,
     /// False: commands are handled, and the work that follows waits for [`Self::run`].
     pub runs_tasks: bool,
+    /// A command was dropped, because the engine held it back.
+    pub has_held_back: bool,
     held: BTreeMap<Lane, VecDeque<(Step, Effect)>>,
     pub consumers: BTreeMap<String, Consumer>,
     pub producers: BTreeMap<String, Producer>,
@@ -170,6 +172,7 @@ impl Broker {
             durable: Step(0),
             auto_sync: true,
             runs_tasks: true,
+            has_held_back: false,
             held: BTreeMap::new(),
             consumers: BTreeMap::new(),
             producers: BTreeMap::new(),
@@ -288,7 +291,11 @@ impl Broker {
 
     /// One command, and all the work that follows from it.
     pub(super) fn send(&mut self, command: Command) {
-        self.handle(command);
+        if self.engine.must_wait(self.now, &command) {
+            self.has_held_back = true;
+        } else {
+            self.handle(command);
+        }
         if self.runs_tasks {
             self.run();
         }

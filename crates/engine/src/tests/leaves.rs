@@ -19,7 +19,7 @@ use postroad_testkit::proves;
 use std::collections::BTreeSet;
 
 /// The hubs `a` and `b`, and the leaves `c`, `d` and `e`, each linked with both.
-fn two_hubs() -> Network {
+pub(super) fn two_hubs() -> Network {
     let both = (0, Some(1), 9);
     let mut net = network_with_leaves(&vec![(0, None, 9), both, both, both], 3);
     play(&mut net, "pass 2");
@@ -372,21 +372,13 @@ fn virtual_topics_wildcards_and_advertised_queues_work_between_leaves() {
 }
 
 #[test]
-fn a_leaf_refuses_another_leaf_and_network_subscriptions() {
+fn a_leaf_refuses_another_leaf() {
     let mut net = two_hubs();
     net.link(2, "d", 3, LinkSettings::default());
-    play(&mut net, "e: topic t subscriptions=network => NOT_SUPPORTED");
+    net.settle();
     let (state, reason) = state_of(&net.brokers[2].engine, "d");
     assert!(state == "retrying" && reason.contains("is a leaf, too"), "{state}: {reason}");
     proves("NET-1505");
-}
-
-#[test]
-fn a_broker_with_network_subscriptions_does_not_start_as_a_leaf() {
-    let mut net = linked(&[(1, 0)]);
-    play(&mut net, "b: topic t subscriptions=network");
-    configure(&mut net, "b", |settings| settings.leaf = true);
-    assert!(!net.brokers[1].engine.state().links.is_leaf());
 }
 
 #[test]

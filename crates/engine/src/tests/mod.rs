@@ -34,6 +34,7 @@ mod joins;
 mod kept;
 mod lagging;
 mod large_network;
+mod leaf_subscriptions;
 mod leaves;
 mod link_histories;
 mod links;

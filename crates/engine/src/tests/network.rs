@@ -135,6 +135,18 @@ impl Network {
         panic!("the network never comes to rest");
     }
 
+    /// Does something at a broker. If a leaf holds the command back, it is done again after the hubs have answered.
+    pub(super) fn patiently<T>(&mut self, broker: usize, act: impl Fn(&mut Broker) -> T) -> T {
+        let first = act(&mut self.brokers[broker]);
+        if !std::mem::take(&mut self.brokers[broker].has_held_back) {
+            return first;
+        }
+        self.settle();
+        let second = act(&mut self.brokers[broker]);
+        assert!(!self.brokers[broker].has_held_back, "the hubs do not answer");
+        second
+    }
+
     /// Lets each frame cross one link; whether anything happened.
     pub(super) fn step_all(&mut self) -> bool {
         let mut moved = false;

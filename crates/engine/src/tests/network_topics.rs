@@ -24,7 +24,7 @@ fn line(with_setting: &str) -> Network {
 }
 
 /// The number of queues of subscriptions at each broker.
-fn queues(net: &Network) -> Vec<usize> {
+pub(super) fn queues(net: &Network) -> Vec<usize> {
     let states = net.brokers.iter().map(|broker| &broker.engine.broker.storage.state);
     states
         .map(|state| state.queues.keys().filter(|name| name.starts_with("$subscription/")).count())
@@ -492,13 +492,18 @@ fn a_retained_publication_that_comes_by_itself_after_a_cut_is_not_sent_again() {
 }
 
 /// A device connects, and subscribes to these filters with QoS 0.
-fn connect(net: &mut Network, at: usize, clean: bool, filters: &[&str]) {
+pub(super) fn connect(net: &mut Network, at: usize, clean: bool, filters: &[&str]) {
     connect_with(net, at, clean, filters, FilterOptions::default());
 }
 
-fn connect_with(net: &mut Network, at: usize, clean: bool, filters: &[&str], options: FilterOptions) {
-    let broker = &mut net.brokers[at];
-    let conn = ConnId(broker.conn("device"));
+pub(super) fn connect_with(
+    net: &mut Network,
+    at: usize,
+    clean: bool,
+    filters: &[&str],
+    options: FilterOptions,
+) {
+    let conn = ConnId(net.brokers[at].conn("device"));
     let open = OpenSession { clean, expiry: 3_600, will: None, stops_when_full: false };
     let subscription = |filter: &&str| Subscription {
         filter: (*filter).to_owned(),
@@ -509,13 +514,13 @@ fn connect_with(net: &mut Network, at: usize, clean: bool, filters: &[&str], opt
     let subscribe =
         SessionRequest::Subscribe { id: 1, subscriptions: filters.iter().map(subscription).collect() };
     for ask in [SessionRequest::Open(Box::new(open)), subscribe] {
-        broker.send(Command::Session { conn, ask: Box::new(ask) });
+        net.patiently(at, |broker| broker.send(Command::Session { conn, ask: Box::new(ask.clone()) }));
     }
     play(net, "pass 1");
 }
 
 /// Sessions with a connection, and without one, at each broker.
-fn sessions(net: &Network) -> Vec<(u64, u64)> {
+pub(super) fn sessions(net: &Network) -> Vec<(u64, u64)> {
     let counts = net.brokers.iter().map(|broker| broker.engine.broker.storage.state.sessions.counts());
     counts.map(|(connected, away, _)| (connected, away)).collect()
 }

@@ -10,7 +10,7 @@ use super::meaning::play;
 use super::network::Network;
 use super::owners::part;
 use super::script::{attempted, stored};
-use super::twins::{Shape, network, shape};
+use super::twins::{Shape, hubs, network_with_leaves, shape};
 use crate::command::Settlement;
 use proptest::prelude::*;
 use std::collections::BTreeMap;
@@ -57,6 +57,8 @@ enum Deed {
     },
     /// All consumers leave, and a broker crashes.
     Crash(usize),
+    /// So much time passes that a leaf forgets the subscriptions that it does not use.
+    Rest,
 }
 
 fn deed() -> impl Strategy<Value = Deed> {
@@ -69,6 +71,7 @@ fn deed() -> impl Strategy<Value = Deed> {
         5 => (0..8usize, chance(0.25)).prop_map(|(which, ends)| Deed::Leave { which, ends }),
         1 => (0..SITES, 0..TOPICS.len(), chance(0.5)).prop_map(|(site, topic, is_cut)| Deed::Clear { site, topic, is_cut }),
         1 => (0..6usize).prop_map(Deed::Crash),
+        1 => Just(Deed::Rest),
     ]
 }
 
@@ -99,8 +102,8 @@ struct World {
 }
 
 impl World {
-    fn new(shape: &Shape) -> Self {
-        let mut net = network(shape);
+    fn new(shape: &Shape, leaves: usize) -> Self {
+        let mut net = network_with_leaves(shape, leaves);
         for broker in &mut net.brokers {
             attempted(broker, "topic news subscriptions=network").unwrap();
         }
@@ -113,8 +116,13 @@ impl World {
 
     /// The sites are the last brokers, so that the first ones are in between.
     fn at(&mut self, site: usize) -> &mut Broker {
+        let broker = self.broker_of(site);
+        &mut self.net.brokers[broker]
+    }
+
+    fn broker_of(&self, site: usize) -> usize {
         let count = self.net.brokers.len();
-        &mut self.net.brokers[count - 1 - site % count]
+        count - 1 - site % count
     }
 
     fn act(&mut self, deed: &Deed) -> Result<(), TestCaseError> {
@@ -139,6 +147,7 @@ impl World {
             }
             Deed::Leave { .. } if self.clients.is_empty() => {}
             Deed::Leave { which, ends } => self.leave(which % self.clients.len(), ends)?,
+            Deed::Rest => self.pass(22)?,
             Deed::Crash(broker) => {
                 while !self.clients.is_empty() {
                     self.leave(0, false)?;
@@ -191,7 +200,7 @@ impl World {
         }
         let (name, selector) = (self.new_name(), if selects { "selector=\"k = 1\"" } else { "" });
         let line = format!("consume {name} {} credit={credit} {selector}", SUBSCRIPTIONS[subscription]);
-        match attempted(self.at(site), &line) {
+        match self.net.patiently(self.broker_of(site), |broker| attempted(broker, &line)) {
             Ok(()) => self.clients.push(Client { name, site, subscription }),
             Err(refusal) => self.seen.push(format!("{line}: {}", refusal.code)),
         }
@@ -282,10 +291,19 @@ proptest! {
 
     #[test]
     fn subscriptions_of_a_network_yield_what_those_of_one_broker_yield(shape in shape(), deeds in prop::collection::vec(deed(), 5..30)) {
-        let alone = World::new(&Shape::new()).run(&deeds)?;
-        let linked = World::new(&shape).run(&deeds)?;
-        let difference = linked.iter().zip(&alone).find(|(linked, alone)| linked != alone);
-        prop_assert_eq!(difference, None, "linked and alone");
-        prop_assert_eq!(linked, alone);
+        agree(World::new(&shape, 0), &deeds)?;
     }
+
+    #[test]
+    fn subscriptions_of_leaves_yield_what_those_of_one_broker_yield((shape, leaves) in hubs(), deeds in prop::collection::vec(deed(), 5..30)) {
+        agree(World::new(&shape, leaves), &deeds)?;
+    }
+}
+
+fn agree(world: World, deeds: &[Deed]) -> Result<(), TestCaseError> {
+    let (alone, linked) = (World::new(&Shape::new(), 0).run(deeds)?, world.run(deeds)?);
+    let difference = linked.iter().zip(&alone).find(|(linked, alone)| linked != alone);
+    prop_assert_eq!(difference, None, "linked and alone");
+    prop_assert_eq!(linked, alone);
+    Ok(())
 }

@@ -129,14 +129,6 @@ pub(crate) fn string_of_object<'a>(state: &'a State, name: &str) -> Option<&'a s
 
 /// Refuses a topic object whose topic string is another's, or lies in or above that of another stream (TO-1, STR-8).
 pub(crate) fn check_topic_object(state: &State, name: &str, settings: &TopicSettings) -> Result<(), Refusal> {
-    if state.links.is_leaf()
-        && settings.subscriptions == Some(postroad_model::definition::Subscriptions::Network)
-    {
-        let text = format!(
-            "topic '{name}' has subscriptions = \"network\", which a leaf does not support: remove that, or [broker] leaf"
-        );
-        return Err(Refusal::new(Code::NotSupported, name, text));
-    }
     let string = settings.string_of(name);
     if let Some(held) = string_of_object(state, name).filter(|held| *held != string)
         && state.definitions.contains_key(&(Noun::Topic, name.to_owned()))

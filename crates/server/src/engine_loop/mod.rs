@@ -125,6 +125,10 @@ impl Worker for InTurn<'_> {
         self.engine.engine().is_costly(command)
     }
 
+    fn must_wait(&mut self, command: &Command) -> bool {
+        self.engine.must_wait(self.now, command)
+    }
+
     fn client_of(&self, conn: ConnId) -> Option<&str> {
         self.engine.engine().client_of(conn)
     }

@@ -3,6 +3,8 @@
 //! Usually that is the order in which they came. A connection whose commands take too long has to wait with the rest of them. It is read
 //! only a little further meanwhile, and those who wait take turns. The measure is the clock, so this holds for every kind of command.
 //!
+//! A connection also waits while the engine holds its next command back, as a leaf does until its hubs have answered.
+//!
 //! A client that comes back relies on what it did before, so its new connection waits behind the commands of its old one.
 
 use crate::handoff::mailbox::Brake;
@@ -19,6 +21,8 @@ const SLICE: Duration = Duration::from_millis(2);
 const SHORT_SLICE: Duration = Duration::from_micros(200);
 /// A costly command that takes so long is followed by a rest of half its time.
 const LONG: Duration = Duration::from_millis(20);
+/// Time after which the engine is asked again about a command that it holds back.
+const ASK_AGAIN: Duration = Duration::from_millis(2);
 /// Ordinary commands between two looks at the clock.
 const STRIDE: usize = 16;
 /// Commands that may wait. With more of them the turn goes on for the ordinary ones, and connections with many costly ones are ended.
@@ -34,6 +38,8 @@ pub(crate) trait Worker {
     fn now(&self) -> Duration;
     /// Whether a command may take far longer than its size says.
     fn is_costly(&self, command: &Command) -> bool;
+    /// Whether the engine holds a command back for now.
+    fn must_wait(&mut self, command: &Command) -> bool;
     /// The client id of a connection that the engine knows.
     fn client_of(&self, conn: ConnId) -> Option<&str>;
     /// Carries out a command.
@@ -74,6 +80,9 @@ pub(crate) struct Intake {
     waiting: BTreeMap<ConnId, Waiting>,
     /// Those connections, the next one first.
     line: VecDeque<ConnId>,
+    /// Those whose next command the engine holds back, and the time at which they join the line again.
+    held: Vec<ConnId>,
+    held_until: Duration,
     /// The latest connection that waits, by client id.
     latest: BTreeMap<String, ConnId>,
     /// Connections that were ended for their commands, until they have noticed.
@@ -94,11 +103,16 @@ impl Intake {
     pub(crate) fn begin(&mut self, now: Duration) {
         (self.now, self.untimed) = (now, 0);
         self.late_from = if now < self.rests_until { now } else { now + TURN };
+        if now >= self.held_until {
+            self.line.extend(self.held.drain(..));
+            self.held_until = now + ASK_AGAIN;
+        }
     }
 
     /// When the commands that wait go on, if there are some.
     pub(crate) fn next_deadline(&self) -> Option<Duration> {
-        (!self.line.is_empty()).then_some(self.rests_until)
+        let held = (!self.held.is_empty()).then_some(self.held_until);
+        (!self.line.is_empty()).then_some(self.rests_until).into_iter().chain(held).min()
     }
 
     /// Commands of a connection have come.
@@ -178,7 +192,7 @@ impl Intake {
             return;
         };
         let before = waiting.commands.len();
-        self.work(worker, &mut waiting.commands, is_full);
+        let is_held = self.work(worker, &mut waiting.commands, is_full);
         if is_full && waiting.commands.len() == before && before > FEW {
             let client = waiting.client.as_deref().unwrap_or_default();
             tracing::warn!(
@@ -194,7 +208,7 @@ impl Intake {
         self.now = worker.now();
         if !waiting.commands.is_empty() {
             self.waiting.insert(conn, waiting);
-            return self.line.push_back(conn);
+            return if is_held { self.held.push(conn) } else { self.line.push_back(conn) };
         }
         self.line.extend(waiting.next);
         if let Some(client) = waiting.client.filter(|client| self.latest.get(client) == Some(&conn)) {
@@ -208,12 +222,14 @@ impl Intake {
     }
 
     /// Carries out commands for one slice of time. Late in a turn, the slice is short and ends before a costly command.
-    fn work(&mut self, worker: &mut impl Worker, commands: &mut VecDeque<Command>, is_late: bool) {
+    /// Returns whether the engine holds the next one back.
+    fn work(&mut self, worker: &mut impl Worker, commands: &mut VecDeque<Command>, is_late: bool) -> bool {
         let until = self.now + if is_late { SHORT_SLICE } else { SLICE };
         while let Some(command) = commands.pop_front() {
-            let is_costly = worker.is_costly(&command);
-            if is_costly && is_late {
-                return commands.push_front(command);
+            let (is_costly, is_held) = (worker.is_costly(&command), worker.must_wait(&command));
+            if is_held || (is_costly && is_late) {
+                commands.push_front(command);
+                return is_held;
             }
             worker.handle(command);
             self.untimed += 1;
@@ -225,10 +241,11 @@ impl Intake {
                 }
                 self.untimed = 0;
                 if self.now >= until {
-                    return;
+                    break;
                 }
             }
         }
+        false
     }
 }
 
@@ -246,6 +263,8 @@ mod tests {
         now: Duration,
         /// For each command its connection and time; for the end of a connection no time.
         done: Vec<(u64, Option<u64>)>,
+        /// Until then it holds back the commands that take no time.
+        holds_until: Duration,
     }
 
     impl Worker for Bench {
@@ -255,6 +274,10 @@ mod tests {
 
         fn is_costly(&self, command: &Command) -> bool {
             matches!(command, Command::Written { bytes: COSTLY.., .. })
+        }
+
+        fn must_wait(&mut self, command: &Command) -> bool {
+            self.now < self.holds_until && matches!(command, Command::Written { bytes: 0, .. })
         }
 
         fn client_of(&self, conn: ConnId) -> Option<&str> {
@@ -299,6 +322,20 @@ mod tests {
         let mut intake = Intake::default();
         intake.begin(Duration::ZERO);
         (intake, Bench::default())
+    }
+
+    #[test]
+    fn a_command_that_is_held_back_delays_only_its_own_connection() {
+        let (mut intake, mut bench) = first_turn();
+        bench.holds_until = Duration::from_millis(50);
+        send(&mut intake, &mut bench, 1, &[1, 0, 2]);
+        intake.end(&mut bench, ConnId(1));
+        send(&mut intake, &mut bench, 2, &[3]);
+        assert!(!intake.catch_up(&mut bench), "the engine may sleep");
+        assert_eq!(bench.done, [(1, Some(1)), (2, Some(3))]);
+        finish(&mut intake, &mut bench);
+        assert_eq!(bench.done[2..], [(1, Some(0)), (1, Some(2)), (1, None)]);
+        assert!(bench.now < bench.holds_until + 2 * ASK_AGAIN);
     }
 
     #[test]

@@ -132,7 +132,7 @@ pub(crate) fn talk(engine: &mut Engine) -> bool {
 /// Sends neighbours the changes of the table, and returns whether there are more. `None` without a table.
 fn send_table(storage: &mut Storage) -> Option<bool> {
     let network = storage.state.links.network.as_mut()?;
-    network.update_views(storage.state.now.mono);
+    network.update_views(redaction::redact_for_leaf, storage.state.now.mono);
     let mut said = Vec::new();
     for peer in network.waiting() {
         while said.len() < SAID_PER_TURN
@@ -142,7 +142,7 @@ fn send_table(storage: &mut Storage) -> Option<bool> {
         }
     }
     // The changes for a leaf wait while earlier ones are unsent.
-    network.update_views(storage.state.now.mono);
+    network.update_views(redaction::redact_for_leaf, storage.state.now.mono);
     let has_more = said.len() == SAID_PER_TURN || (network.has_leaves() && !network.waiting().is_empty());
     for (peer, mut say) in said {
         if let Some(conn) = storage.state.links.conn_to(peer) {

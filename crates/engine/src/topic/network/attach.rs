@@ -7,7 +7,7 @@ use crate::session;
 use crate::state::State;
 use crate::store::Store;
 use crate::topic::network::register::{self, Life, Register};
-use crate::topic::network::{self, follow};
+use crate::topic::network::{self, follow, watch};
 use crate::topic::settings::before_wildcards;
 use crate::topic::{deliver, retained, settings};
 use postroad_model::id::{BrokerId, ObjectKey, StoreKey};
@@ -40,7 +40,14 @@ pub(crate) fn draft(broker: &Broker, conn: ConnId, (owner, name): (Owner, String
         is_shared: false,
         user: if state.knows_users() { broker.name_of_user(conn).to_owned() } else { String::new() },
         options: FilterOptions::default(),
+        is_provisional: false,
     }
+}
+
+/// The name of a consumer's subscription, if it is durable or shared.
+pub(super) fn name_in_network(spec: &ConsumerSpec) -> Option<String> {
+    let name = spec.sharing.as_ref().map(|sharing| &sharing.name).or(spec.durable.as_ref())?;
+    Some(if spec.durable.is_some() { name.clone() } else { format!("{VOLATILE}{name}") })
 }
 
 /// The queue for a consumer, if its subscription belongs to the network. `topics` is its filter, unless `store` is its topic's channel.
@@ -79,8 +86,7 @@ pub(crate) fn queue_for(
     };
     check_object_name(name)?;
     session::check_not_session(name)?;
-    let own_name = if spec.durable.is_some() { name.clone() } else { format!("{VOLATILE}{name}") };
-    let mut wanted = draft(broker, conn, (owner, own_name), filter);
+    let mut wanted = draft(broker, conn, (owner, name_in_network(spec).unwrap_or_default()), filter);
     wanted.selector = selector.map(|selector| selector.source().to_owned());
     wanted.is_shared = spec.sharing.is_some();
     wanted.options.no_local = spec.no_local && !wanted.is_shared;
@@ -179,6 +185,7 @@ pub(crate) fn find_or_make(
             "durable subscription replaced, because its client changed topic or selector. Its backlog is deleted"
         );
     }
+    wanted.is_provisional = !watch::has_heard(&broker.storage.state, &id, Some(&wanted));
     let (owner, name) = (wanted.owner.clone(), wanted.name.clone());
     follow::set(broker, &id, Some(&wanted));
     Ok(broker.storage.state.find_durable(&owner, &name).map(|object| (object, true)))
@@ -301,7 +308,11 @@ pub(crate) fn end_everywhere(broker: &mut Broker, object: ObjectKey) -> bool {
     let held = network::register_of(state, object).filter(|held| held.life != Life::Ended);
     let Some(held) = held.filter(fills).cloned() else { return false };
     let stamp = state.now.wall.max(held.stamp.saturating_add(1));
-    follow::set(broker, &held.id(), Some(&Register { stamp, life: Life::Ended, ..held }));
+    follow::set(
+        broker,
+        &held.id(),
+        Some(&Register { stamp, life: Life::Ended, is_provisional: false, ..held }),
+    );
     true
 }
 

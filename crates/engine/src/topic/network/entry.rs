@@ -3,6 +3,8 @@
 //! An *outsider* has no part in the subscription: it lacks the setting, is of an earlier release, or lies behind a link that stops some
 //! of the topics. Its publications come as ever to the subscription's home, which alone asks for them. Publications of the other brokers
 //! come there too, so these have a mark in front of the stores that they have passed.
+//!
+//! A leaf knows a subscription only for a while. So that its publications keep one way, it is an outsider unless it is the home.
 
 use crate::broker::Broker;
 use crate::channel::named_object::{Object, ObjectName};
@@ -10,7 +12,7 @@ use crate::state::State;
 use crate::topic::network;
 use crate::topic::network::follow::{self, Heard};
 use crate::topic::network::register::{self, Life, Register};
-use crate::topic::settings::before_wildcards;
+use crate::topic::settings::{self, before_wildcards};
 use postroad_model::id::{BrokerId, ObjectKey, StoreUid};
 use postroad_record::{FilterOptions, Owner, StoredEvent};
 use std::collections::{BTreeMap, BTreeSet};
@@ -39,6 +41,11 @@ pub(crate) fn marks_for(state: &State, topic: &str, event: &StoredEvent) -> Vec<
     let objects: Vec<&Object> = objects.map(AsRef::as_ref).collect();
     let fillings: BTreeSet<String> = objects.iter().filter_map(|object| filling_id(state, object)).collect();
     let mut ids: Vec<&str> = fillings.iter().map(String::as_str).take(MAX_MARKS - 1).collect();
+    if state.links.is_leaf() {
+        let settled = objects.iter().filter(|object| is_settled_at_leaf(state, object, event));
+        ids.extend(settled.filter_map(|object| client_id(object)).take(MAX_MARKS - ids.len()));
+        return ids.into_iter().map(|id| mark(state, topic, id)).collect();
+    }
     let of_clients: Vec<&str> =
         objects.iter().filter_map(|object| client_id(object)).take(MAX_MARKS + 1).collect();
     match ids.len() + of_clients.len() <= MAX_MARKS {
@@ -46,6 +53,13 @@ pub(crate) fn marks_for(state: &State, topic: &str, event: &StoredEvent) -> Vec<
         false => ids.push(""),
     }
     ids.into_iter().map(|id| mark(state, topic, id)).collect()
+}
+
+/// Whether another home must leave out a leaf's publication: it is the subscriber's own, or the leaf has put it into the queue.
+fn is_settled_at_leaf(state: &State, object: &Object, event: &StoredEvent) -> bool {
+    let publisher = event.extra.as_ref().and_then(|extra| extra.client_id());
+    let is_own = publisher.is_some() && publisher == state.readers[object.reader].no_local.as_deref();
+    is_own || network::register_of(state, object).is_some_and(|it| it.home == BrokerId(state.broker_id))
 }
 
 /// Whether an object leaves a publication out: another broker puts it into the queue, or nobody waits for it.
@@ -61,13 +75,25 @@ pub(crate) fn leaves_out(state: &State, object: &Object, event: &StoredEvent) ->
     };
     // MQTT keeps nothing of QoS 0 for a client that is away. Routes to other brokers count as consumers.
     let is_away = || network::queue_of(state, object).is_none_or(|it| state.stores[it].consumers.is_empty());
-    if register.is_of_session() && !event.durable && is_away() {
+    if register.is_of_session() && !event.durable && is_away() && !is_consumed_beyond_leaf(state, object) {
+        return true;
+    }
+    let goes_to_home = || !extra.is_local && settings::goes_abroad(state, topic);
+    if state.links.is_leaf() && register.home != BrokerId(state.broker_id) && goes_to_home() {
         return true;
     }
     entry_broker(event).zip(client_id(object)).is_some_and(|(entry, id)| {
         register.home != BrokerId(state.broker_id)
             || has_mark(id)
             || (has_mark("") && !is_outsider(state, entry, id))
+    })
+}
+
+/// Whether this is a leaf, and another broker has a consumer. A leaf has no routes for an empty queue.
+fn is_consumed_beyond_leaf(state: &State, object: &Object) -> bool {
+    let network = state.links.network.as_ref().filter(|network| network.is_leaf());
+    network.zip(client_id(object)).is_some_and(|(network, id)| {
+        network.wanting(&register::key_for(id)).iter().any(|holder| holder.wanted.consumers > 0)
     })
 }
 
@@ -122,6 +148,7 @@ pub(super) fn review_fillings(broker: &mut Broker) {
             is_shared: true,
             user: String::new(),
             options: FilterOptions::default(),
+            is_provisional: false,
         };
         network::is_of_network(state, before_wildcards(filter)).then(|| (register.id(), register))
     };

@@ -8,7 +8,7 @@ use crate::session::{self, SessionManager};
 use crate::state::State;
 use crate::store::event_log::Hold;
 use crate::topic::network::register::{self, Life, Register};
-use crate::topic::network::{self, attach, entry, late, retained};
+use crate::topic::network::{self, attach, entry, late, retained, watch};
 use crate::topic::settings::before_wildcards;
 use crate::topic::{deliver, kept, settings};
 use postroad_model::definition::SUBSCRIPTION_QUEUE;
@@ -82,12 +82,15 @@ pub(crate) fn review_due(broker: &mut Broker, is_tick: bool) -> bool {
     }
     let more =
         retained::exchange(broker) | late::publish_due(broker) | SessionManager::new(broker).review_claims();
-    let shared = &mut broker.storage.state.topics.network;
     if is_tick {
+        watch::tick(broker);
+        let shared = &mut broker.storage.state.topics.network;
         shared.due.append(&mut shared.undecided);
     }
     for _ in 0..AT_ONCE {
-        let Some(id) = broker.storage.state.topics.network.due.pop_first() else { return more };
+        let Some(id) = broker.storage.state.topics.network.due.pop_first() else {
+            return watch::note_answers(&mut broker.storage.state) || more;
+        };
         review(broker, &id);
         broker.storage.work.end_long_step();
     }
@@ -123,6 +126,7 @@ pub(super) fn review(broker: &mut Broker, id: &Arc<str>) -> Heard {
         }
         remove_leftovers(broker, id, &heard);
     }
+    watch::follow_subscription(&mut broker.storage.state, id);
     tell(&mut broker.storage.state, id);
     heard
 }
@@ -146,6 +150,7 @@ fn takes_over(state: &mut State, latest: &Register, held: Option<&Register>, hea
     }
     is_sound
         && is_allowed()
+        && watch::may_join(state, latest)
         && state.find_durable(&latest.owner, &latest.name).is_none()
         && state.check_first_use().is_ok()
         && !is_unneeded(state, latest, heard)
@@ -158,13 +163,29 @@ fn keep_or_forget(broker: &mut Broker, id: &Arc<str>, mut register: Register, he
         return set(broker, id, None);
     }
     let own = BrokerId(state.broker_id);
-    let is_retired = state.links.rosters.all.get(&register.home).is_some_and(|roster| roster.is_retired());
+    let roster = state.links.rosters.all.get(&register.home).filter(|_| !state.links.is_leaf());
+    let is_retired = roster.is_some_and(|roster| roster.is_retired());
     let is_missed = register.life == Life::Volatile && !state.links.is_there(register.home);
     if register.home != own && register.life != Life::Ended && (is_retired || is_missed) {
         // Not the time: an end of which this broker has yet to hear must still count.
         (register.home, register.stamp) = (own, register.stamp.saturating_add(1));
     }
+    if register.is_provisional {
+        confirm(state, id, &mut register, heard);
+    }
     set(broker, id, Some(&register));
+}
+
+/// Ends the provisional state of a leaf's definition once the hubs have answered. If the subscription exists elsewhere, it keeps its
+/// home, because publications wait for that one.
+fn confirm(state: &mut State, id: &str, register: &mut Register, heard: &Heard) {
+    if !watch::has_heard(state, id, Some(register)) {
+        return watch::await_answer(state, id);
+    }
+    register.is_provisional = false;
+    let earlier =
+        heard.registers.iter().max().filter(|it| it.life != Life::Ended && it.filter == register.filter);
+    register.home = earlier.map_or(register.home, |earlier| earlier.home);
 }
 
 /// Whether a subscription that ends by itself has neither consumers nor sessions.
@@ -176,6 +197,7 @@ pub(super) fn is_unneeded(state: &mut State, register: &Register, heard: &Heard)
                 && consumers(state, register) == 0
                 && !session::network::is_kept(state, register)
                 && are_all_there(state)
+                && watch::has_heard(state, &register.id(), Some(register))
         }
         Life::Durable | Life::Filling | Life::Ended => false,
     }
@@ -213,12 +235,13 @@ pub(super) fn consumers(state: &State, register: &Register) -> usize {
 
 /// Repeats this broker's definition in the network's table, with its use here.
 fn tell(state: &mut State, id: &str) {
-    let value = state.topics.network.registers.get(id).map(|register| {
+    let register = state.topics.network.registers.get(id).filter(|register| !register.is_provisional);
+    let value = register.map(|register| {
         let is_live = register.life != Life::Ended;
         let is_consumed = is_live && consumers(state, register) > 0;
         let mut wanted = Wanted::with_payload(u32::from(is_consumed), &register.text());
         wanted.durable = register.life == Life::Sessions && session::network::is_kept(state, register);
-        Value::Wanted(wanted)
+        Value::Wanted(register.client().into_iter().fold(wanted, Wanted::with_client))
     });
     if let Some(network) = state.links.network.as_mut() {
         network.set(register::key_for(id), value, state.now.mono);
@@ -311,7 +334,8 @@ fn remove_leftovers(broker: &mut Broker, id: &Arc<str>, heard: &Heard) {
     let own = held.filter(|held| held.life != Life::Ended).map(Register::queue);
     let Some(latest) = heard.registers.iter().chain(held).max().cloned() else {
         // Messages were on their way when the subscription ended by itself.
-        let is_gone = !queues.is_empty() && !heard.is_told && are_all_there(state);
+        let is_gone =
+            !queues.is_empty() && !heard.is_told && are_all_there(state) && watch::has_heard(state, id, None);
         if is_beyond_doubt(state, id, is_gone) {
             queues.into_iter().for_each(|(_, queue)| broker.delete_store_now(queue));
         }

@@ -8,7 +8,8 @@
 //! - `follow`: a broker takes over the definitions of others, and removes the queues that are left over;
 //! - `entry`: which broker puts a publication into the queue;
 //! - `retained`: neighbours exchange their retained publications;
-//! - `late`: subscribers get the retained publications that they missed during a cut.
+//! - `late`: subscribers get the retained publications that they missed during a cut;
+//! - `watch`: a leaf takes part only in the subscriptions and sessions of its own clients.
 
 pub(crate) mod attach;
 pub(crate) mod entry;
@@ -16,6 +17,7 @@ pub(crate) mod follow;
 pub(crate) mod late;
 pub(crate) mod register;
 pub(crate) mod retained;
+pub(crate) mod watch;
 
 use crate::channel::named_object::Object;
 use crate::link::roster;
@@ -50,6 +52,7 @@ pub(crate) struct Shared {
     are_definitions_due: bool,
     pub(crate) retained: retained::Exchange,
     late: late::Late,
+    watches: watch::Watches,
     /// Subscriptions from before the setting of which the log has told.
     earlier: usize,
 }

@@ -3,6 +3,7 @@
 
 use crate::channel::fill::backlog_settings;
 use crate::state::State;
+use postroad_engine_api::NETWORK_OBJECT;
 use postroad_model::definition::SUBSCRIPTION_QUEUE;
 use postroad_model::id::{BrokerId, Origin, StoreUid, WallMs};
 use postroad_model::name::{MAX_NAME_BYTES, shorten};
@@ -50,6 +51,9 @@ pub(crate) struct Register {
     pub(crate) user: String,
     /// Only MQTT has more of these than `no_local`.
     pub(crate) options: FilterOptions,
+    /// A leaf has made it without its hubs' answer, and tells nobody until it has that.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_provisional: bool,
 }
 
 /// A hash that is the same in every version.
@@ -118,6 +122,14 @@ impl Register {
     /// Whether it belongs to one MQTT session.
     pub(super) fn is_of_session(&self) -> bool {
         self.life == Life::Sessions && !self.is_shared
+    }
+
+    /// The client id of that session, also if the subscription has ended.
+    pub(super) fn client(&self) -> Option<&str> {
+        match &self.owner {
+            Owner::Client(client) if self.name.starts_with(NETWORK_OBJECT) => Some(client),
+            _ => None,
+        }
     }
 
     /// The settings of the object that fills its queue here.

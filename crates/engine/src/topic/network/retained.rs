@@ -212,10 +212,10 @@ pub(crate) fn take(broker: &mut Broker, event: &StoredEvent) -> Result<(), Refus
 fn takers(state: &State) -> BTreeMap<String, (ConnId, u32, u32)> {
     let exchange = &state.topics.network.retained;
     let network = state.links.network.iter().filter(|_| exchange.is_on);
-    let entries: Vec<_> = network.flat_map(|network| network.wanting(&Key::Retains)).collect();
+    let entries = network.flat_map(|network| network.wanting(&Key::Retains));
+    let entries: BTreeMap<_, _> = entries.map(|entry| (entry.broker, entry.wanted)).collect();
     let takers = state.links.table.values().filter(|link| link.sends()).filter_map(|link| {
-        let entry = entries.iter().find(|entry| Some(entry.broker) == link.peer())?;
-        let revision = entry.wanted.payload()?.parse().ok()?;
+        let revision = entries.get(&link.peer()?)?.payload()?.parse().ok()?;
         Some((link.neighbour_name()?.to_owned(), (link.conn?, exchange.revision, revision)))
     });
     takers.collect()
@@ -279,7 +279,9 @@ fn give_some(broker: &mut Broker, neighbour: &str, told: &mut Told) -> bool {
 
 fn give(broker: &mut Broker, neighbour: &str, topic: &str, path: Vec<StoreUid>, event: Option<&StoredEvent>) {
     let state = &mut broker.storage.state;
-    if !is_of_network(state, topic) || !abroad::lets_topic_pass(state, neighbour, topic) {
+    // A leaf relays nothing.
+    let is_relayed = state.links.is_leaf() && path[0].0[8..] != state.broker_id[8..];
+    if is_relayed || !is_of_network(state, topic) || !abroad::lets_topic_pass(state, neighbour, topic) {
         return;
     }
     let extra = Extra { topic: Some(state.topics.abroad.outward(topic)), path, ..Extra::default() };

@@ -1,0 +1,198 @@
+//! Network subscriptions, MQTT sessions and retained publications at leaves (NET-1507).
+
+use super::leaves::two_hubs;
+use super::meaning::play;
+use super::network::Network;
+use super::network_topics::{connect, connect_with, queues, sessions};
+use super::rerouting::{restart, stop, texts};
+use super::script::attempted;
+use postroad_model::definition::{DestinationPattern, LinkSettings};
+use postroad_network::Key;
+use postroad_record::FilterOptions;
+use postroad_testkit::proves;
+
+const DURABLE: &str = "topic://news/# durable=s conn=app";
+
+/// The hubs `a` and `b`, and the leaves `c`, `d` and `e`. All have the setting.
+fn network() -> Network {
+    let mut net = two_hubs();
+    play(&mut net, "abcde: topic news subscriptions=network\npass 1");
+    net
+}
+
+/// Runs a line that a leaf may hold back until its hubs have answered.
+fn ask(net: &mut Network, broker: usize, line: &str) {
+    net.patiently(broker, |broker| attempted(broker, line)).unwrap();
+    net.settle();
+}
+
+/// The number of entries of other brokers with this key in a broker's table.
+fn heard(net: &Network, broker: usize, key: &Key) -> usize {
+    net.brokers[broker].engine.state().links.network.as_ref().unwrap().wanting(key).len()
+}
+
+#[test]
+fn a_leaf_takes_part_in_a_subscription_only_while_its_clients_use_it() {
+    let mut net = network();
+    ask(&mut net, 0, &format!("consume A {DURABLE}"));
+    play(&mut net, "a: detach A\nc: publish topic://news/x 1\nd: publish topic://news/x 2");
+    assert_eq!(queues(&net), [1, 1, 0, 0, 0]);
+    ask(&mut net, 2, &format!("consume C {DURABLE}"));
+    play(&mut net, "c: got C = 1 2; publish topic://news/x 3\nb: publish topic://news/x 4\npass 30");
+    assert_eq!(queues(&net), [1, 1, 1, 0, 0]);
+    play(&mut net, "c: got C = 3 4; ack C 1 2 3; detach C\npass 30");
+    assert_eq!(queues(&net), [1, 1, 1, 0, 0], "a message waits there");
+    ask(&mut net, 3, &format!("consume D {DURABLE}"));
+    play(&mut net, "pass 30\nd: got D = 4");
+    assert_eq!(queues(&net), [1, 1, 0, 1, 0]);
+    proves("NET-1507");
+}
+
+#[test]
+fn a_subscription_that_a_cut_off_leaf_makes_again_keeps_its_home_and_has_each_publication_once() {
+    for (is_second_generation, restarts) in [(false, false), (false, true), (true, false)] {
+        let mut net = network();
+        if is_second_generation {
+            ask(&mut net, 2, &format!("consume C {DURABLE}"));
+            play(&mut net, "c: close C\npass 1");
+        }
+        ask(&mut net, 2, &format!("consume C {DURABLE}"));
+        play(&mut net, "c: detach C\npass 1");
+        // The hubs keep this one for the home.
+        stop(&mut net, 2);
+        play(&mut net, "e: publish topic://news/x 1\npass 1");
+        net.also_down = Some(3);
+        net.cut_at(&[3]);
+        ask(&mut net, 3, &format!("consume D {DURABLE}"));
+        play(&mut net, "d: publish topic://news/x 2; got D = 2; ack D 2");
+        if restarts {
+            restart(&mut net, 3);
+            ask(&mut net, 3, &format!("consume D {DURABLE}"));
+        }
+        net.also_down = None;
+        play(&mut net, "pass 9");
+        net.down = None;
+        play(&mut net, "pass 40\ne: publish topic://news/x 3\nd: publish topic://news/x 4\npass 9");
+        let got = texts(&net, 3, "D");
+        assert_eq!(got[usize::from(!restarts)..], ["1", "3", "4"], "{is_second_generation} {restarts}");
+    }
+}
+
+#[test]
+fn a_command_waits_at_most_five_seconds_for_a_hub_that_hangs() {
+    let mut net = network();
+    (net.stalled, net.is_mute) = (Some(0), true);
+    for is_held in [true, true, false] {
+        play(&mut net, &format!("c: consume C {DURABLE}\npass 3"));
+        assert_eq!(std::mem::take(&mut net.brokers[2].has_held_back), is_held);
+    }
+    net.stalled = None;
+    play(&mut net, "c: publish topic://news/x 1\npass 1\nc: got C = 1");
+}
+
+#[test]
+fn a_session_follows_its_device_from_leaf_to_leaf() {
+    let mut net = network();
+    connect_with(&mut net, 2, false, &["news/#"], FilterOptions { qos: 1, ..FilterOptions::default() });
+    play(&mut net, "e: publish topic://news/x 1");
+    connect(&mut net, 3, false, &[]);
+    assert_eq!(sessions(&net), [(0, 0), (0, 0), (0, 1), (1, 0), (0, 0)]);
+    play(&mut net, "d: consume D topic://news/# durable=$mqtt/news/# conn=device\npass 25\nd: got D = 1");
+    // The home has no route for its empty queue any more.
+    play(&mut net, "e: publish topic://news/x 2{mem}\nd: got D = 2");
+    assert_eq!([2, 3, 4].map(|leaf| heard(&net, leaf, &Key::Session("device".into()))), [1, 1, 0]);
+    connect(&mut net, 4, true, &[]);
+    play(&mut net, "pass 30");
+    assert_eq!((sessions(&net), queues(&net)), (vec![(0, 0), (0, 0), (0, 0), (0, 0), (1, 0)], vec![0; 5]));
+}
+
+#[test]
+fn a_subscriber_with_no_local_does_not_get_its_own_publications_back_from_the_home() {
+    let mut net = network();
+    ask(&mut net, 0, &format!("consume A {DURABLE} no_local"));
+    play(&mut net, "a: detach A");
+    ask(&mut net, 2, &format!("consume C {DURABLE} no_local"));
+    play(&mut net, "c: publish topic://news/x 1 by=app; publish topic://news/x 2\nc: got C = 2");
+}
+
+#[test]
+fn a_leaf_is_not_told_of_sessions_and_subscriptions_whose_topics_its_link_excludes() {
+    let mut net = Network::with_leaves(&["a", "b"], 1);
+    let exclude = vec![DestinationPattern::topic("news/secret")];
+    net.link(0, "b", 1, LinkSettings { exclude, ..LinkSettings::default() });
+    play(&mut net, "ab: topic news subscriptions=network\npass 2");
+    connect_with(&mut net, 0, false, &["news/secret"], FilterOptions { qos: 1, ..FilterOptions::default() });
+    ask(&mut net, 0, "consume A topic://news/secret durable=s conn=app");
+    connect(&mut net, 1, false, &[]);
+    ask(&mut net, 1, "consume B topic://news/open durable=s conn=app");
+    let entries = |broker: usize| {
+        let table = net.brokers[broker].engine.state().links.network.as_ref().unwrap();
+        let others = table.all_demand().filter(|(key, ..)| key.is_confidential());
+        others.filter_map(|(.., wanted)| wanted.payload()).filter(|it| it.contains("secret")).count()
+    };
+    assert_eq!([0, 1].map(entries), [1, 0]);
+    assert_eq!((heard(&net, 1, &Key::Session("device".into())), queues(&net)), (0, vec![2, 1]));
+}
+
+#[test]
+fn retained_publications_reach_all_leaves_and_pass_through_none() {
+    let mut net = network();
+    play(&mut net, "c: publish topic://news/x 1{retain}\ne: consume E topic://news/x; got E = 1");
+    super::rerouting::bar(&mut net, [0, 1]);
+    play(&mut net, "a: publish topic://news/y 2{retain}\npass 3\nb: consume B topic://news/y; got B =");
+    play(&mut net, "d: consume D topic://news/y; got D = 2");
+}
+
+#[test]
+fn a_leaf_takes_part_if_one_of_its_hubs_admits_the_topic() {
+    for strict_hub in [0, 1] {
+        let mut net = Network::with_leaves(&["a", "b", "c"], 2);
+        net.link(0, "b", 1, LinkSettings::default());
+        for (hub, exclude) in
+            [(strict_hub, vec![DestinationPattern::topic("news/#")]), (1 - strict_hub, Vec::new())]
+        {
+            net.link(hub, "c", 2, LinkSettings { exclude, ..LinkSettings::default() });
+        }
+        play(&mut net, "abc: topic news subscriptions=network\npass 2");
+        ask(&mut net, 0, &format!("consume A {DURABLE}"));
+        play(&mut net, "a: detach A; publish topic://news/x 1");
+        ask(&mut net, 2, &format!("consume C {DURABLE}"));
+        play(&mut net, "pass 3\nc: got C = 1");
+    }
+}
+
+#[test]
+fn a_publication_that_may_not_leave_a_leaf_reaches_the_subscriber_there() {
+    let mut net = network();
+    ask(&mut net, 0, &format!("consume A {DURABLE}"));
+    play(&mut net, "a: detach A\nc: topic news/till scope=broker");
+    ask(&mut net, 2, &format!("consume C {DURABLE}"));
+    play(&mut net, "c: publish topic://news/till 1; got C = 1");
+}
+
+#[test]
+fn two_leaves_that_make_a_shared_subscription_at_once_have_each_publication_once() {
+    let mut net = network();
+    let consume = "consume M topic://news/# global=g";
+    play(&mut net, &format!("cd: {consume}\ne: consume V topic://news/#"));
+    play(&mut net, &format!("cd: {consume}; publish topic://news/x 1\npass 9"));
+    assert_eq!([2, 3].map(|leaf| texts(&net, leaf, "M")), [["1"], ["1"]]);
+}
+
+#[test]
+fn a_filter_that_a_device_adds_at_a_cut_off_leaf_keeps_the_home_that_it_has_elsewhere() {
+    let (mut net, options) = (network(), FilterOptions { qos: 1, ..FilterOptions::default() });
+    connect(&mut net, 3, false, &[]);
+    stop(&mut net, 3);
+    connect_with(&mut net, 2, false, &["news/#"], options);
+    net.also_down = Some(2);
+    net.cut_at(&[2]);
+    play(&mut net, "e: publish topic://news/x 1\npass 1");
+    net.brokers[3].cut("device");
+    connect_with(&mut net, 3, false, &["news/#"], options);
+    play(&mut net, "d: consume D topic://news/# durable=$mqtt/news/# conn=device");
+    net.down = None;
+    play(&mut net, "pass 9");
+    net.also_down = None;
+    play(&mut net, "pass 40\nd: got D = 1");
+}
