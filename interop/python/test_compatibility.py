@@ -17,10 +17,12 @@ import pytest
 
 from harness import Client, Refused, eventually, symbol
 from harness.broker import BEFORE, BEFORE_VERSION, BINARY, ROOT
+from harness.mqtt import Device
 from harness.openwire import echo_text
 from harness.ports import free_ports
 from harness.sites import YEAR_2100
 from harness.stomp import Program
+from harness.waiting import PATIENCE_S
 from test_queued_publications import Program as QueuedProgram
 
 PROBES = {}
@@ -331,6 +333,22 @@ def a_message_of_an_unreachable_entry_broker_when_the_consumer_changes(make):
     return "delivered" if hub.depth("jobs", "queues") else "waiting"
 
 
+@probe("roaming-drops-will", before="lost", after="marker")
+def the_retained_will_of_a_device_that_has_connected_at_another_broker(make):
+    first, second = (make(config='[[topic]]\nname = "net"\nsubscriptions = "network"\n', name=name) for name in "AB")
+    first.link(second)
+    watcher = Device(first.mqtt_port)
+    old = Device(first.mqtt_port, "van", will={"topic": "net/van", "payload": "lost", "qos": 1, "retain": True})
+    old.paho._reconnect_on_failure = False
+    watcher.connect()
+    watcher.subscribe("net/van", qos=1)
+    old.connect()
+    Device(second.mqtt_port, "van").connect()
+    old.ended.get(timeout=PATIENCE_S)
+    watcher.publish("net/van", "marker", qos=1)
+    return watcher.take(1)[0]
+
+
 @probe("wildcard-needs-permission", before="attached", after="refused")
 def a_queue_wildcard_of_a_user_who_may_only_send(make):
     (port,) = free_ports(1)
@@ -425,8 +443,8 @@ def test_each_documented_behaviour_has_a_probe():
 
 
 def is_available(row):
-    """Release 0.2 has no OpenWire, no dialect, and no queue wildcards."""
-    is_newer = row.startswith(("openwire-", "network-wildcards", "stomp-nack"))
+    """Release 0.2 has no OpenWire, no dialect, no queue wildcards, and no network subscriptions."""
+    is_newer = row.startswith(("openwire-", "network-wildcards", "stomp-nack", "roaming-"))
     return not (is_newer and "POSTROAD_BEFORE" in os.environ and BEFORE_VERSION == "0.2")
 
 

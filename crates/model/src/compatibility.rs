@@ -208,6 +208,11 @@ behaviours! {
         after: "These messages wait until that broker returns, or an operator runs `link resolve`. So a consumer at another broker \
             takes over only the queues and groups whose earlier messages were consumed.",
     }
+    RoamingDropsWill("roaming-drops-will", V0_4, Scope::Listeners(&["mqtt"])) {
+        before: "When an MQTT client connects at another broker of the network, the retained will of its old connection is published \
+            without being retained. Subscribers can get it after the client's new state.",
+        after: "That will is not published. A will without the retain flag still is.",
+    }
     WildcardNeedsPermission("wildcard-needs-permission", V0_4, Scope::AllListeners) {
         before: "A consumer with a queue wildcard attaches, even if its user may read no queue that could match.",
         after: "Such a consumer is refused with `NOT_AUTHORIZED`, as in ActiveMQ.",

@@ -464,7 +464,7 @@ impl Broker {
         let Some((store, queue)) = store.and_then(|store| Some((store, store.queue()?))) else {
             return (u64::from(all), false);
         };
-        if queue.settings.paused && plan::is_sent_on_demand(state, peer, &store.name) {
+        if queue.settings.paused && !plan::is_sent_statically(state, peer, &store.name) {
             // It would keep messages in transit from their consumers.
             return (0, true);
         }

@@ -10,6 +10,7 @@ use crate::storage::Storage;
 use crate::topic::network;
 use crate::topic::settings::before_wildcards;
 use postroad_engine_api::NETWORK;
+use postroad_model::compatibility::Behaviour;
 use postroad_model::definition::SUBSCRIPTION_QUEUE;
 use postroad_model::id::{BrokerId, WallMs, digest};
 use postroad_model::login::user_name;
@@ -219,7 +220,9 @@ impl SessionManager<'_> {
         tracing::info!(client, broker = %state.links.rosters.name_of(broker), clean, "a client has connected at another broker");
         if let Some(will) = will {
             // It would replace what the client has retained since.
-            self.change(key, SessionChange::Will { will: Some(Box::new(Will { retain: false, ..*will })) });
+            let is_dropped = self.state().compatibility.has(Behaviour::RoamingDropsWill);
+            let will = (!is_dropped).then(|| Box::new(Will { retain: false, ..*will }));
+            self.change(key, SessionChange::Will { will });
         }
         self.resume(key, &claim.user, clean);
     }

@@ -522,7 +522,8 @@ fn a_paused_queue_takes_no_messages_in_transit() {
         let mut steps = ["b: queue jobs paused=true", "c: consume C jobs"];
         steps.rotate_left(usize::from(!pauses_first));
         play(&mut net, &format!("abc: queue jobs\n{}\na: publish jobs 1..3\npass 9", steps.join("\n")));
-        play(&mut net, "b: stored jobs =\na: consume A jobs credit=1; got A = 1");
+        restart(&mut net, 1);
+        play(&mut net, "pass 3\nb: stored jobs =\na: consume A jobs credit=1; got A = 1");
         assert_eq!(
             stuck(&mut net, 1),
             ["jobs 0: other brokers have consumers, but the queue is paused here"]
@@ -547,6 +548,8 @@ fn a_static_link_still_fills_a_paused_queue() {
         &mut net,
         "b: queue jobs paused=true\npass 2\na: queue jobs; publish jobs 1..3\nb: stored jobs = 1..3",
     );
+    restart(&mut net, 1);
+    play(&mut net, "a: publish jobs 4\npass 3\nb: stored jobs = 1..4");
 }
 
 #[test]

@@ -222,6 +222,7 @@ pub(super) fn follow_demand(here: &mut Broker, is_tick: bool) -> bool {
         here.storage.state.links.interest.look_at_all();
         here.storage.state.topics.distant.look_at_all();
         plan::plan_static(here);
+        plan::release_paused(here);
         gossip::learn_ways(&mut here.storage);
         Detours::new(here).plan();
         Detours::new(here).plan_joins();

@@ -9,6 +9,7 @@ use crate::link::routing::demand;
 use crate::queue::routes::{RemoteConsumers, SHARE};
 use crate::scheduler::Task;
 use crate::state::{LinkKey, State};
+use crate::storage::Storage;
 use crate::store::Store;
 use postroad_model::address::Address;
 use postroad_model::definition::{Balance, Crossing, DestinationKind, LinkSettings};
@@ -216,11 +217,21 @@ pub(crate) fn may_leave(state: &State, queue: &str) -> bool {
     state.links.demand.is_elsewhere(queue) || state.links.always_takes(queue)
 }
 
-/// Whether a neighbour is known to send the messages of a queue here only for consumers, and not over a static link.
+/// Whether a neighbour is known to send the messages of a queue here without any demand.
 #[cold]
-pub(crate) fn is_sent_on_demand(state: &State, neighbour: BrokerId, queue: &str) -> bool {
-    let links = state.links.network.iter().flat_map(|network| network.links_of(neighbour));
-    let mut links = links.filter(|link| link.to == BrokerId(state.broker_id)).peekable();
-    links.peek().is_some()
-        && links.all(|link| link.limits.crossing(DestinationKind::Queue, queue) != Crossing::Always)
+pub(crate) fn is_sent_statically(state: &State, neighbour: BrokerId, queue: &str) -> bool {
+    let mut links = state.links.network.iter().flat_map(|network| network.links_of(neighbour));
+    links.any(|link| {
+        link.to == BrokerId(state.broker_id)
+            && link.limits.crossing(DestinationKind::Queue, queue) == Crossing::Always
+    })
+}
+
+/// Links have changed: one over which a paused queue is filled may turn out to be static.
+pub(super) fn release_paused(broker: &mut Broker) {
+    let (Storage { state, work }, producers) = (&mut broker.storage, &broker.clients.producers);
+    let stores = state.links.inflows.values().filter_map(|flow| producers.get(flow.producer?)?.store());
+    let is_paused =
+        |key: &StoreKey| state.store(*key).and_then(Store::queue).is_some_and(|it| it.settings.paused);
+    stores.filter(is_paused).for_each(|queue| work.schedule(Task::Release(queue)));
 }
