@@ -5,7 +5,7 @@ use crate::broker::Broker;
 use crate::client::consumer::Source;
 use crate::effect::{Effect, Step, Transfer};
 use crate::link::flow::{Outflow, Outline};
-use crate::link::owner::{holding, home};
+use crate::link::owner::{self, holding, home};
 use crate::link::routing::demand;
 use crate::queue::dispatch::Choice;
 use crate::scheduler::Task;
@@ -228,7 +228,7 @@ impl<'a> Giver<'a> {
         // The sent mark of a transmission queue says nothing about consumers.
         let may_be_seen = event.id <= store.sent_before_start && entry.on_disk() && !store.is_transmission();
         let (failed, counted) = (entry.failed().max(u32::from(may_be_seen)), entry.counted());
-        let carried = match extra {
+        let mut carried = match extra {
             None => Carried { origin, transit, failed, counted, ..Carried::default() },
             Some(extra) => Carried {
                 origin,
@@ -257,6 +257,7 @@ impl<'a> Giver<'a> {
                     .map(|it| Box::new(it.into())),
             },
         };
+        owner::mark_if_owned(state, store, event, &mut carried.path);
         if let Some(user) = state.neighbour_user(self.line.conn) {
             state.note_request(user, event, &message);
         }

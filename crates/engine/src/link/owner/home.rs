@@ -272,6 +272,7 @@ fn homeward(event: &StoredEvent, home: Destination) -> Extra {
     let mut extra = event.extra.as_deref().cloned().unwrap_or_default();
     let before = extra.transit.as_deref().cloned().unwrap_or_default();
     extra.transit = Some(Arc::new(Transit { path: Vec::new(), destination: Some(home), ..before }));
+    extra.path.retain(|mark| *mark != super::PASSED_ON);
     if !is_returning(&extra.path) {
         extra.path.insert(0, RETURNING);
     }

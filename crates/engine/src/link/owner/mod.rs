@@ -24,13 +24,16 @@ use crate::queue::routes::RemoteConsumers;
 use crate::scheduler::mix;
 use crate::state::State;
 use crate::store::Store;
-use postroad_model::id::{BrokerId, EventId, StoreKey};
+use postroad_model::id::{BrokerId, EventId, StoreKey, StoreUid};
 use postroad_network::Key;
 use postroad_network::ownership::{WHOLE_QUEUE, is_local};
 use postroad_record::StoredEvent;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::sync::Arc;
+
+/// The mark of a message that the owner of its group has passed on, because its consumer there does not take it.
+const PASSED_ON: StoreUid = StoreUid([0xfb; 16]);
 
 /// The broker whose consumers may have a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -82,7 +85,7 @@ pub(crate) fn owner_of(state: &State, store: &Store, event: &StoredEvent) -> Own
         return Owner::Unsettled(key);
     }
     // As on one broker, a message that the owner of its group does not select, or has refused, is for all others (QU-11).
-    let was_passed_on = replay::passed(event).is_some_and(|path| path.contains(&owner));
+    let was_passed_on = was_passed_on(state, event, owner);
     let is_not_for = |there: &RemoteConsumers| {
         stays::stays(state, store, event, there).is_some()
             || (key != WHOLE_QUEUE && (was_passed_on || !replay::selects(state, event, there)))
@@ -91,6 +94,25 @@ pub(crate) fn owner_of(state: &State, store: &Store, event: &StoredEvent) -> Own
         Owner::Any
     } else {
         Owner::There(owner)
+    }
+}
+
+/// Whether a message has left a broker that owned its group. It may also have passed that broker before it became the owner.
+fn was_passed_on(state: &State, event: &StoredEvent, owner: BrokerId) -> bool {
+    // Release 0.3 sets no mark.
+    let sets_marks = || state.links.network.as_ref().is_some_and(|network| network.follows_recalls(owner));
+    replay::passed(event).is_some_and(|path| path.contains(&owner))
+        && (event.extra.as_ref().is_some_and(|extra| extra.path.contains(&PASSED_ON)) || !sets_marks())
+}
+
+/// Adds a mark to the stores that a leaving message has passed, if this broker owns its group.
+#[inline]
+pub(crate) fn mark_if_owned(state: &State, store: &Store, event: &StoredEvent, path: &mut Vec<StoreUid>) {
+    if owners_of(store).is_some_and(|owners| !owners.assignment.own().is_empty())
+        && matches!(owner_of(state, store, event), Owner::Here(_))
+        && !path.contains(&PASSED_ON)
+    {
+        path.push(PASSED_ON);
     }
 }
 

@@ -99,3 +99,18 @@ fn hubs_that_disagree_about_demand_from_before_a_restart_do_not_make_groups_chan
     let shape = vec![(0, None, 1_000), (0, Some(1), 1_000), (0, None, 2), (1, Some(0), 1)];
     agree_if_disturbed(World::with_leaves(&shape, 3).at_compatibility_0_4(), &deeds).unwrap();
 }
+
+#[test]
+fn a_message_that_has_passed_a_broker_before_it_became_the_owner_stays_with_its_group() {
+    let attach = |site| Deed::Attach { site, queue: GROUPED, credit: 3 };
+    let deeds = [
+        attach(2),
+        attach(1),
+        absent(0, GROUPED, 2, Absence { broker: 8, seconds: 2, moves_to: Some(0), ..QUIET }),
+        absent(2, GROUPED, 0, Absence { seconds: 2, ..QUIET }),
+        attach(2),
+        absent(0, GROUPED, 1, Absence { broker: 4, moves_to: Some(1), ..QUIET }),
+    ];
+    let shape = vec![(0, None, 1_000), (1, Some(0), 1), (0, Some(1), 1), (0, Some(1), 1)];
+    agree_if_disturbed(World::with_leaves(&shape, 2).at_compatibility_0_4(), &deeds).unwrap();
+}
