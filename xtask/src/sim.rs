@@ -39,7 +39,8 @@ pub(crate) fn long(report: &mut Report) -> Result<(), String> {
     report.suite("a thousand leaves", Runner::Cargo, Command::new("cargo").args(test))
 }
 
-/// 10,000 histories of queues, 4,000 with restarts and cuts, 4,000 with leaves, and 2,500 of topics, each on one broker and on a random network.
+/// 10,000 histories of queues, 12,000 with restarts, cuts and partitions, 8,000 with leaves, and 5,000 of topics, each on one broker and
+/// on a random network.
 pub(crate) fn twins(report: &mut Report) -> Result<(), String> {
     let test =
         ["test", "--quiet", "--release", "--locked", "--package", "postroad-engine", "--lib", "tests::twin"];

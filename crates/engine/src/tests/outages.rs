@@ -291,7 +291,7 @@ fn a_former_owner_keeps_the_order_of_messages_that_came_over_two_routes() {
         play(&mut net, &format!("pass 9\na: publish jobs 2{facts}\npass 9\nd: stored jobs = 1 2"));
         restart(&mut net, 3);
         stop(&mut net, 3);
-        play(&mut net, &format!("f: consume F jobs\npass 9\nf: publish jobs 9{facts}; got F = 9"));
+        play(&mut net, &format!("f: consume F jobs\npass 9\nf: publish jobs 9{facts}\nf: got F = 9"));
         play(&mut net, &format!("c: queue jobs paused=true {settings}"));
         net.down = None;
         play(&mut net, &format!("pass 40\nc: queue jobs paused=false {settings}\npass 30"));

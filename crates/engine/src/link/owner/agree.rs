@@ -179,6 +179,7 @@ fn describe(broker: &Broker, key: StoreKey) -> LocalQueue {
         .defined_exclusive(queue.settings.exclusive && topics_of_queue(&store.name).is_none())
         .inheriting_settings(is_auto_created && state.compatibility.has(Behaviour::InheritedSettings))
         .with_remote_messages(!store.came_from.is_empty())
+        .with_old_routes(trail::has_old_routes(state, key))
         .with_remote_consumers(queue.routes.consuming().map(|there| there.broker).collect())
         .with_exclusive_demand(
             queue.routes.consuming().filter(|it| it.is_exclusive).map(|it| it.broker).collect(),

@@ -307,6 +307,15 @@ pub(crate) fn keys_over(state: &State, queue: StoreKey, is_meant: impl Fn(&str) 
     KeySet::union(trails.filter(|trail| is_meant(&trail.to)).map(|trail| trail.keys - trail.settled))
 }
 
+/// Whether messages of a queue's groups may be on the route to a broker that has no consumers any more.
+pub(super) fn has_old_routes(state: &State, queue: StoreKey) -> bool {
+    let routes = &state.stores[queue].expect_queue().routes;
+    state.links.trails.get(&queue).into_iter().flat_map(|trails| &trails.all).any(|trail| {
+        !((trail.keys - trail.settled) & KeySet::groups()).is_empty()
+            && trail.owner.is_some_and(|owner| routes.consuming().all(|there| there.broker != owner))
+    })
+}
+
 /// A neighbour has said that nothing of these keys is left on its route to an owner.
 pub(super) fn settle(state: &mut State, queue: StoreKey, to: &str, owner: BrokerId, keys: KeySet) {
     let trails = state.links.trails.get_mut(&queue).into_iter().flat_map(|trails| &mut trails.all);

@@ -114,3 +114,20 @@ fn a_message_that_has_passed_a_broker_before_it_became_the_owner_stays_with_its_
     let shape = vec![(0, None, 1_000), (1, Some(0), 1), (0, Some(1), 1), (0, Some(1), 1)];
     agree_if_disturbed(World::with_leaves(&shape, 2).at_compatibility_0_4(), &deeds).unwrap();
 }
+
+#[test]
+fn a_single_consumer_that_has_moved_gets_old_and_new_groups_in_order() {
+    // The earlier messages have entered at the new consumer's broker, or at a third one.
+    for entry in [1, 2] {
+        let deeds = [
+            Deed::Attach { site: 0, queue: GROUPED, credit: 1_000 },
+            Deed::Mix { site: entry, names: vec![2, 2] },
+            Deed::Leave(0),
+            Deed::Wait,
+            Deed::Attach { site: 1, queue: GROUPED, credit: 3 },
+            Deed::Wait,
+            Deed::Mix { site: 0, names: vec![2, 3] },
+        ];
+        agree(&vec![(0, None, 1), (0, None, 1)], &deeds);
+    }
+}
