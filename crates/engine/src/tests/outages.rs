@@ -298,3 +298,24 @@ fn a_former_owner_keeps_the_order_of_messages_that_came_over_two_routes() {
         assert_eq!(texts(&net, 5, "F"), ["9", "1", "2"]);
     }
 }
+
+#[test]
+fn messages_go_home_if_their_entry_broker_returns_during_a_claim() {
+    for (settings, facts) in KEYS {
+        // All four brokers are linked with each other. `d` hangs, and so delays the claim of `b`.
+        let mut net = network(&vec![(0, None, 9), (0, Some(1), 9), (0, Some(1), 9)]);
+        let link = LinkSettings::clone(&net.brokers[3].engine.state().links.named("a").unwrap().settings);
+        net.link(3, "c", 2, link);
+        let mut net = strict(net);
+        play(&mut net, &format!("abcd: queue jobs {settings}\na: consume A jobs credit=1"));
+        play(&mut net, &format!("c: publish jobs 0..1{facts}\na: got A = 0; ack A 0"));
+        stop(&mut net, 2);
+        play(&mut net, "pass 7");
+        (net.stalled, net.is_mute) = (Some(3), true);
+        play(&mut net, "a: close A\nb: consume B jobs\npass 1");
+        net.down = None;
+        play(&mut net, &format!("pass 3\nc: publish jobs 2{facts}; stored jobs = 1 2"));
+        net.stalled = None;
+        play(&mut net, "pass 3\nb: got B = 1 2");
+    }
+}

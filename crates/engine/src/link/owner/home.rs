@@ -45,6 +45,8 @@ pub(crate) struct Sweep {
     next: EventId,
     /// At a leaf: a message was passed over, because the hubs have yet to say where its home is.
     lacks_homes: bool,
+    /// The entry brokers that were outside the circle when their messages were looked at.
+    missed: BTreeSet<BrokerId>,
     /// The messages on their way home, by transmission queue.
     leaving: BTreeMap<StoreKey, BTreeSet<EventId>>,
     /// The number of those that no claim waits for: they are in doubt, or their home is unreachable.
@@ -73,6 +75,10 @@ impl Sweep {
                 .flat_map(|queue| flows.of_queue(queue))
                 .map(|it| (it.key, it.next))
                 .collect();
+            self.next = 0;
+        }
+        // After a start, a claim can arrive before the entries of a broker that is reachable.
+        if self.missed.extract_if(.., |home| circle.contains(home)).count() > 0 {
             self.next = 0;
         }
         // Messages on a link that is down are in doubt, and `doubt` holds their keys.
@@ -161,6 +167,7 @@ impl Sweep {
             if let Some((home, is_direct)) = path.map(|path| (path[0], path.len() == 1)) {
                 let state = &mut broker.storage.state;
                 let is_there = circle.contains(&home);
+                self.missed.extend((!is_there).then_some(home));
                 if !is_there && leaf::must_look_up(state, key, home) {
                     self.lacks_homes = true;
                 } else if is_there || way_to_absent(state, key, home).is_some() {

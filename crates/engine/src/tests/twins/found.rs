@@ -131,3 +131,15 @@ fn a_single_consumer_that_has_moved_gets_old_and_new_groups_in_order() {
         agree(&vec![(0, None, 1), (0, None, 1)], &deeds);
     }
 }
+
+#[test]
+fn a_former_owner_that_hears_a_claim_before_it_knows_an_entry_broker_returns_its_messages() {
+    let deeds = [
+        absent(1, SOLO, 0, Absence { broker: 2, ..CRASH }),
+        attach(2, 3),
+        attach(0, 1_000),
+        absent(0, GROUPED, 0, Absence { broker: 3, seconds: 7, ..CRASH }),
+    ];
+    let shape = vec![(2, Some(1), 2), (3, Some(4), 1)];
+    agree_if_disturbed(World::new(&shape).at_compatibility_0_4(), &deeds).unwrap();
+}
