@@ -13,8 +13,10 @@ pub(crate) struct Owners {
     pub(crate) assignment: Assignment,
     /// The consumer for which this broker owns the whole queue.
     pub(crate) active: Option<ConsumerKey>,
-    /// Keys whose earlier messages are in doubt on a link, or have yet to come home. Local consumers wait for them.
+    /// Keys whose earlier messages are in doubt. Local consumers wait for them.
     pub(crate) in_doubt: KeySet,
+    /// Own keys whose earlier messages have yet to come home, likewise.
+    pub(crate) recalled: KeySet,
     /// Dispatch only looks at the state, hence the cell.
     pub(crate) wishes: RefCell<Wishes>,
 }

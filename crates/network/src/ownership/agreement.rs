@@ -157,8 +157,7 @@ impl Agreement {
         self.own.has_left = self.left_at.is_some();
         self.own.rank = local.rank;
         self.own.latest_attach = local.latest_attach;
-        self.own.has_leftovers =
-            local.has_leftovers() || (local.has_old_routes && !local.remote_consumers.is_empty());
+        self.own.has_leftovers = local.has_leftovers();
         self.own.in_doubt = local.in_doubt;
         self.own.returning_to.clone_from(&local.returning_to);
         let are_leftovers = local.has_leftovers() || self.statements().any(|(_, it)| it.has_leftovers);
@@ -279,13 +278,12 @@ impl Agreement {
     }
 
     /// With the only consumers, takes all groups as soon as it needs one. It needs no answers for groups that nobody else has had,
-    /// as little as it did before the queue was shared. Old routes need a claim, because a later recall would delay only some groups.
+    /// as little as it did before the queue was shared.
     fn take_spare_groups(&mut self, review: &Review) {
         let needed = review.wishes.here | self.of_others(|_, it| it.offered_to(review.peers.own));
         if self.is_sole(review)
             && !(needed - self.own.owns).is_empty()
             && self.own.claim.is_none()
-            && !review.local.has_old_routes
             && self.statements().all(|(_, it)| !it.has_leftovers)
         {
             self.own.owns =

@@ -82,7 +82,6 @@ pub struct LocalQueue {
     pub(super) in_doubt: KeySet,
     pub(super) returning_to: BTreeSet<String>,
     pub(super) has_messages_elsewhere: bool,
-    pub(super) has_old_routes: bool,
 }
 
 impl LocalQueue {
@@ -150,12 +149,6 @@ impl LocalQueue {
     #[must_use]
     pub fn with_messages_elsewhere(self, has_messages_elsewhere: bool) -> Self {
         Self { has_messages_elsewhere, ..self }
-    }
-
-    /// Sets whether messages have left for an owner that has no consumers any more, and no claim has cleared their routes.
-    #[must_use]
-    pub fn with_old_routes(self, has_old_routes: bool) -> Self {
-        Self { has_old_routes, ..self }
     }
 
     /// Sets the names of the entry brokers whose returning messages have had to wait here.

@@ -19,7 +19,7 @@ pub struct Statement {
     pub(super) latest_attach: u64,
     /// Its last consumer was exclusive, and has just left. Its demand lingers, and must draw no messages.
     pub(super) has_left: bool,
-    /// Messages of other brokers wait there without a consumer, or its own may be left on the route to a former owner.
+    /// Messages of other brokers wait there without a consumer.
     pub(super) has_leftovers: bool,
     /// Its queue has the setting `exclusive`. This is stated while another broker has consumers, or any has leftovers.
     pub(super) is_defined_exclusive: bool,

@@ -82,7 +82,7 @@ pub(crate) fn end_all(broker: &mut Broker) {
     while let Some(&queue) = broker.storage.state.links.trails.keys().next() {
         trail::forget_all(&mut broker.storage, queue);
     }
-    perform_actions(broker, &BTreeSet::new(), KeySet::default());
+    perform_actions(broker, &BTreeSet::new(), Default::default());
 }
 
 /// Updates this broker's statement about a queue, and the owners by which the queue dispatches.
@@ -135,7 +135,7 @@ pub(crate) fn review(broker: &mut Broker, name: &Arc<str>) {
     }
     let review = Review::new(local, take_wishes(state, key), peers, state.links.incarnation);
     state.links.agreements.handle(name, Event::Review(Box::new(review)), state.now.mono);
-    perform_actions(broker, &circle, in_doubt.all | rerouted.own);
+    perform_actions(broker, &circle, (in_doubt.all, rerouted.own));
 }
 
 /// Follows the messages that have left a queue or are on their way home, and returns the keys in doubt.
@@ -179,7 +179,6 @@ fn describe(broker: &Broker, key: StoreKey) -> LocalQueue {
         .defined_exclusive(queue.settings.exclusive && topics_of_queue(&store.name).is_none())
         .inheriting_settings(is_auto_created && state.compatibility.has(Behaviour::InheritedSettings))
         .with_remote_messages(!store.came_from.is_empty())
-        .with_old_routes(trail::has_old_routes(state, key))
         .with_remote_consumers(queue.routes.consuming().map(|there| there.broker).collect())
         .with_exclusive_demand(
             queue.routes.consuming().filter(|it| it.is_exclusive).map(|it| it.broker).collect(),
@@ -205,12 +204,13 @@ fn take_wishes(state: &mut State, key: Option<StoreKey>) -> Wishes {
     owners.map(|owners| owners.wishes.take()).unwrap_or_default()
 }
 
-/// Performs all pending actions. Messages go home only to the brokers in `circle`. The keys `in_doubt` are not served here.
-fn perform_actions(broker: &mut Broker, circle: &BTreeSet<BrokerId>, in_doubt: KeySet) {
+/// Performs all pending actions. Messages go home only to the brokers in `circle`. `waiting` has the keys in doubt and the recalled
+/// ones, which are not served here.
+fn perform_actions(broker: &mut Broker, circle: &BTreeSet<BrokerId>, waiting: (KeySet, KeySet)) {
     while let Some((name, action)) = broker.storage.state.links.agreements.poll_action() {
         let state = &mut broker.storage.state;
         match (action, queue_named(state, &name)) {
-            (Action::Assign(assignment), Some(key)) => assign(broker, key, *assignment, in_doubt),
+            (Action::Assign(assignment), Some(key)) => assign(broker, key, *assignment, waiting),
             (Action::ForgetRoutes(keys), Some(key)) => {
                 state.links.holdings.ask_soon(&name, keys);
                 trail::forget(broker, key, keys);
@@ -256,18 +256,21 @@ fn send_home(
     state.links.sweeps.insert(Arc::clone(name), sweep);
 }
 
-fn assign(broker: &mut Broker, key: StoreKey, assignment: Assignment, in_doubt: KeySet) {
+fn assign(broker: &mut Broker, key: StoreKey, assignment: Assignment, waiting: (KeySet, KeySet)) {
     let queue = broker.storage.state.stores[key].expect_queue_mut();
     let first = queue.rings.first().map(|(_, consumer)| consumer);
     let active = if assignment.own().has(WHOLE_QUEUE) { first } else { None };
     let owners = queue.routes.owners.get_or_insert_default();
-    if owners.assignment == assignment && owners.active == active && owners.in_doubt == in_doubt {
+    if owners.assignment == assignment
+        && owners.active == active
+        && (owners.in_doubt, owners.recalled) == waiting
+    {
         return;
     }
     let changes_rank = owners.assignment.inherits_exclusive() != assignment.inherits_exclusive();
     owners.assignment = assignment;
     owners.active = active;
-    owners.in_doubt = in_doubt;
+    (owners.in_doubt, owners.recalled) = waiting;
     if changes_rank {
         review_soon(&mut broker.storage, key);
     }

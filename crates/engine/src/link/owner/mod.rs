@@ -68,7 +68,8 @@ pub(crate) fn owner_of(state: &State, store: &Store, event: &StoredEvent) -> Own
     if owners.assignment.own().has(key) {
         // The next consumer here may be younger than one at another broker.
         let is_served = key != WHOLE_QUEUE || queue.rings.first().map(|(_, first)| first) == owners.active;
-        return if is_served && !owners.in_doubt.has(key) { Owner::Here(key) } else { Owner::Unsettled(key) };
+        let waits = owners.in_doubt.has(key) || owners.recalled.has(key);
+        return if is_served && !waits { Owner::Here(key) } else { Owner::Unsettled(key) };
     }
     let Some(owner) = owners.assignment.remote_owner(key) else {
         return Owner::Unsettled(key);
@@ -132,13 +133,17 @@ pub(crate) fn is_kept_from_consumers(state: &State, store: &Store, id: EventId) 
 
 /// Whether all later messages wait behind one that is kept back, so that a single consumer gets them in order (NET-1302).
 pub(crate) fn holds_up_queue(state: &State, store: &Store, id: EventId) -> bool {
+    matches!(owner_of(state, store, store.log[id].event()), Owner::Unsettled(key) if is_awaited(state, store, key))
+}
+
+/// Whether all later messages of a queue wait while one of this group does.
+fn is_awaited(state: &State, store: &Store, key: u16) -> bool {
     let Some(owners) = owners_of(store) else { return false };
     let is_in_vain = owners.assignment.is_overdue() && !relay::is_strict(state);
-    if is_in_vain || is_local(state.compatibility, &store.name) {
-        return false;
-    }
-    let Owner::Unsettled(key) = owner_of(state, store, store.log[id].event()) else { return false };
-    owners.assignment.is_awaited(key) && !owners.in_doubt.has(key)
+    !is_in_vain
+        && !is_local(state.compatibility, &store.name)
+        && owners.assignment.is_awaited(key)
+        && !owners.in_doubt.has(key)
 }
 
 /// Whether a message must not take any route now. If its group has no owner, a broker with consumers is asked to claim it.

@@ -12,7 +12,7 @@ use crate::link::owner::holding::{self, Target};
 use crate::link::owner::home;
 use crate::link::owner::relay::{self, Latest};
 use crate::link::owner::stored::{self, Fact};
-use crate::link::owner::{Owner, agree, owner_of};
+use crate::link::owner::{Owner, agree, is_awaited, owner_of};
 use crate::link::peer::connect::Link;
 use crate::link::routing::{demand, replay};
 use crate::scheduler::Task;
@@ -21,7 +21,7 @@ use crate::storage::Storage;
 use crate::store::Store;
 use postroad_model::definition::topics_of_queue;
 use postroad_model::id::{BrokerId, EventId, StoreKey};
-use postroad_network::ownership::{Assignment, GRACE_MS, KeySet, Peers};
+use postroad_network::ownership::{Assignment, GRACE_MS, KeySet, Peers, WHOLE_QUEUE};
 use postroad_record::Record;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -193,30 +193,44 @@ pub(crate) fn follow_table(State { links, now, .. }: &mut State) {
     }
 }
 
-/// Whether a message for a remote owner may cross a link now. If its key has another trail, the key is recalled.
-pub(crate) fn may_cross(
+/// The messages that wait behind one which may not cross a link.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Wait {
+    /// Those of its key.
+    Key,
+    /// All later ones, because a single consumer gets them in order (NET-1302).
+    Queue,
+}
+
+/// Checks that a message for a remote owner may cross a link now. If its key has another trail, the key is recalled.
+///
+/// # Errors
+/// Which messages wait.
+pub(crate) fn check_crossing(
     storage: &mut Storage,
     queue: StoreKey,
     id: EventId,
     conn: ConnId,
     owner: BrokerId,
-) -> bool {
-    let links = &storage.state.links;
-    let (Some(trails), Some(key)) = (links.trails.get(&queue), key_of(&storage.state, queue, id)) else {
-        return true;
+) -> Result<(), Wait> {
+    let (state, store) = (&storage.state, &storage.state.stores[queue]);
+    let (Some(trails), Some(key)) = (state.links.trails.get(&queue), key_of(state, queue, id)) else {
+        return Ok(());
     };
     if trails.blocked.has(key) {
-        return false;
+        return Err(Wait::Key);
     }
-    let to = links.of_conn(conn).and_then(Link::neighbour_name);
-    let against = trails.all.iter().map(|trail| trail.keys_against(to, owner));
-    let Some(keys) = against.chain(trails.skipped.get(&conn).copied()).find(|keys| keys.has(key)) else {
-        return true;
-    };
+    let to = state.links.of_conn(conn).and_then(Link::neighbour_name);
+    let against = trails.all.iter().map(|trail| (trail.keys_against(to, owner), trail.owner));
+    let skipped = trails.skipped.get(&conn).map(|keys| (*keys, None));
+    let Some((keys, former)) = against.chain(skipped).find(|(keys, _)| keys.has(key)) else { return Ok(()) };
+    // A broker with the only consumers can take groups without a claim, which leaves the trails to their former owner.
+    let holds_queue =
+        key != WHOLE_QUEUE && former.is_some_and(|it| it != owner) && is_awaited(state, store, key);
     // One recall serves all keys of that trail.
-    let keys = keys & remote_keys(&storage.state.stores[queue]);
+    let keys = if holds_queue { remote_keys(store) } else { keys & remote_keys(store) };
     reroute(storage, queue, keys);
-    false
+    Err(if holds_queue { Wait::Queue } else { Wait::Key })
 }
 
 /// The route over a connection has skipped a message for a remote owner, because another route is better for it.
@@ -305,15 +319,6 @@ pub(super) fn has_key(state: &State, queue: StoreKey, key: u16) -> bool {
 pub(crate) fn keys_over(state: &State, queue: StoreKey, is_meant: impl Fn(&str) -> bool) -> KeySet {
     let trails = state.links.trails.get(&queue).into_iter().flat_map(|trails| &trails.all);
     KeySet::union(trails.filter(|trail| is_meant(&trail.to)).map(|trail| trail.keys - trail.settled))
-}
-
-/// Whether messages of a queue's groups may be on the route to a broker that has no consumers any more.
-pub(super) fn has_old_routes(state: &State, queue: StoreKey) -> bool {
-    let routes = &state.stores[queue].expect_queue().routes;
-    state.links.trails.get(&queue).into_iter().flat_map(|trails| &trails.all).any(|trail| {
-        !((trail.keys - trail.settled) & KeySet::groups()).is_empty()
-            && trail.owner.is_some_and(|owner| routes.consuming().all(|there| there.broker != owner))
-    })
 }
 
 /// A neighbour has said that nothing of these keys is left on its route to an owner.

@@ -8,7 +8,8 @@
 
 use crate::broker::Broker;
 use crate::command::ConsumerKey;
-use crate::link::owner::{self, Owner, trail};
+use crate::link::owner::trail::{self, Wait};
+use crate::link::owner::{self, Owner};
 use crate::link::peer::connect::Link;
 use crate::link::routing::stays;
 use crate::message::bodies::Sight;
@@ -238,13 +239,19 @@ fn admit_to_route(broker: &mut Broker, key: StoreKey, conn: crate::ConnId, id: E
             trail::note_skipped(&mut broker.storage.state, key, id, conn);
         }
     })?;
-    let waits = if let Owner::There(owner) = owner {
-        !trail::may_cross(&mut broker.storage, key, id, conn, owner)
+    if let Owner::There(owner) = owner {
+        return match trail::check_crossing(&mut broker.storage, key, id, conn, owner) {
+            Ok(()) => Ok(priority),
+            Err(Wait::Key) => Err(No::Never),
+            Err(Wait::Queue) => Err(No::Later),
+        };
+    }
+    let (state, consumers) = (&broker.storage.state, &broker.clients.consumers);
+    if waits_for_group(state, &state.stores[key], consumers, id, None) {
+        Err(No::Never)
     } else {
-        let (state, consumers) = (&broker.storage.state, &broker.clients.consumers);
-        waits_for_group(state, &state.stores[key], consumers, id, None)
-    };
-    if waits { Err(No::Never) } else { Ok(priority) }
+        Ok(priority)
+    }
 }
 
 /// Whether links or consumers have changed since the routes of a queue were planned, or the neighbour has yet to say.

@@ -143,3 +143,16 @@ fn a_former_owner_that_hears_a_claim_before_it_knows_an_entry_broker_returns_its
     let shape = vec![(2, Some(1), 2), (3, Some(4), 1)];
     agree_if_disturbed(World::new(&shape).at_compatibility_0_4(), &deeds).unwrap();
 }
+
+#[test]
+fn a_single_consumer_that_began_with_local_messages_gets_old_and_new_groups_in_order() {
+    let deeds = [
+        Deed::Attach { site: 0, queue: GROUPED, credit: 3 },
+        Deed::Mix { site: 1, names: vec![0, 0] },
+        Deed::Leave(0),
+        Deed::Wait,
+        Deed::Mix { site: 0, names: vec![0, 3] },
+        Deed::Mix { site: 1, names: vec![4, 3, 1, 3, 3, 0] },
+    ];
+    agree(&vec![(0, None, 1), (0, None, 1)], &deeds);
+}
