@@ -233,6 +233,8 @@ impl Agreement {
             let released = std::mem::take(&mut self.recalled);
             self.own.owns = (self.own.owns | won) - released;
             self.own.renewing = (self.own.renewing - won) | released;
+            // Messages here that were in doubt on the route to a former owner are younger than those that return from there.
+            self.foreign = self.foreign | (released & review.local.rerouted);
             self.begin_round(rounds.next(review.incarnation), (wanted - won) | released, now);
             // The next round may have further keys, whose messages must go home first.
             out.push(Action::Wake);

@@ -156,3 +156,14 @@ fn a_single_consumer_that_began_with_local_messages_gets_old_and_new_groups_in_o
     ];
     agree(&vec![(0, None, 1), (0, None, 1)], &deeds);
 }
+
+#[test]
+fn a_relay_that_becomes_the_owner_sends_the_message_home_that_was_in_doubt_there() {
+    let deeds = [
+        attach(2, 0),
+        attach(1, 1_000),
+        absent(0, SOLO, 1, Absence { broker: 7, steps: 9, seconds: 65, ..QUIET }),
+    ];
+    let shape = vec![(5, Some(0), 2), (1, Some(2), 1_000), (2, Some(2), 1)];
+    agree_if_disturbed(World::new(&shape).at_compatibility_0_4(), &deeds).unwrap();
+}
