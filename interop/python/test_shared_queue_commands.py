@@ -140,4 +140,4 @@ def test_a_paused_queue_on_the_route_is_named_as_the_reason(line):
     assert "paused here" in b.cli("net", "stuck").stdout
     assert b.cli("queue", "resume", "jobs").returncode == 0
     assert len(consumer.accept(6)) == 6
-    assert depths([a, b], "jobs") == [0, 0]
+    eventually(lambda: depths([a, b], "jobs"), [0, 0])

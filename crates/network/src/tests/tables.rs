@@ -106,7 +106,9 @@ fn with_too_many_selectors_everything_is_wanted() {
 #[test]
 fn who_hears_of_itself_goes_above_it() {
     let (mut a, mut b) = pair();
+    let topic = Key::Topic("old".into());
     b.set(queue("old"), Some(wanted(1)), 0);
+    b.set(topic.clone(), Some(wanted(1)), 0);
     talk(&mut a, &mut b, 0);
     // B starts from an old copy of its data: its number of starts has not risen.
     let mut b = Network::new(id(1), "B", 1);
@@ -119,10 +121,11 @@ fn who_hears_of_itself_goes_above_it() {
     b.set(queue("new"), Some(wanted(1)), 1_000);
     talk(&mut a, &mut b, 1_000);
     assert_eq!(a.demand(&queue("new")).len(), 1);
-    assert_eq!(a.demand(&queue("old")).len(), 1, "it may still be said again");
+    assert_eq!(a.demand(&queue("old")), [], "consumers do not survive a restart");
+    assert_eq!(a.demand(&topic).len(), 1, "it may still be said again");
     a.tick(1_001);
     a.tick(2_001);
-    assert_eq!(a.demand(&queue("old")), []);
+    assert_eq!(a.demand(&topic), []);
 }
 
 #[test]
