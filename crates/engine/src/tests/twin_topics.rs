@@ -57,7 +57,7 @@ enum Deed {
     },
     /// All consumers leave, and a broker crashes.
     Crash(usize),
-    /// So much time passes that a leaf forgets the subscriptions that it does not use.
+    /// A pause in which a leaf forgets the subscriptions that it does not use.
     Rest,
 }
 
