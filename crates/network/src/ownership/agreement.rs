@@ -191,6 +191,7 @@ impl Agreement {
             self.open(&review.local);
         }
         self.release_keys(&review);
+        self.widen_own_recall(&mut review);
         let is_recalled = self.follow_recalls(review.local.rerouted);
         self.update_recall(&review, rounds, now, out);
         self.take_spare_groups(&review);
@@ -316,6 +317,13 @@ impl Agreement {
         };
         self.unused_once = self.unused_once & self.own.owns;
         self.unused_twice = self.unused_twice & self.own.owns;
+    }
+
+    /// With the only consumers, recalls all groups in place of some, so that their messages go home together and keep their order.
+    fn widen_own_recall(&self, review: &mut Review) {
+        if self.is_sole(review) && !((review.local.rerouted & self.own.owns) - self.in_doubt()).is_empty() {
+            review.local.rerouted = review.local.rerouted | self.own.owns;
+        }
     }
 
     /// Notes the own keys that other brokers recall or that are `rerouted` here, and returns whether there are new ones.
@@ -528,6 +536,9 @@ impl Agreement {
         // Release 0.3 claims one group after the other, so a backlog would wait for each of them.
         let has_one_taker = usize::from(local.has_consumer) + local.remote_consumers.len() == 1
             && local.remote_consumers.is_disjoint(&peers.earlier);
+        let awaited = if has_one_taker { KeySet::groups() - self.in_doubt() } else { KeySet::default() };
+        let renewed = awaited & (self.own.renewing | self.of_others(|_, it| it.renewing));
+        let are_all_recalled = !renewed.is_empty() && (self.owned_by_any() & awaited).is_empty();
         Box::new(Assignment {
             circle: review.peers.circle.clone(),
             is_exclusive: best.is_some() || self.has_unranked_demand(review),
@@ -537,7 +548,8 @@ impl Agreement {
             others: owners.filter(|(_, keys)| !keys.is_empty()).collect(),
             is_overdue: self.is_overdue,
             has_sole_owner: self.statements().any(|(_, it)| it.is_sole),
-            awaited: if has_one_taker { KeySet::groups() - self.in_doubt() } else { KeySet::default() },
+            awaited,
+            ungrouped: are_all_recalled.then(|| (0..WHOLE_QUEUE).find(|key| renewed.has(*key))).flatten(),
         })
     }
 

@@ -14,6 +14,7 @@ pub struct Assignment {
     /// The other brokers that own at least one key.
     pub(super) others: Vec<(BrokerId, KeySet)>,
     pub(super) awaited: KeySet,
+    pub(super) ungrouped: Option<u16>,
     pub(super) has_sole_owner: bool,
     pub(super) is_overdue: bool,
 }
@@ -70,6 +71,14 @@ impl Assignment {
     #[must_use]
     pub const fn is_awaited(&self, key: u16) -> bool {
         self.awaited.has(key)
+    }
+
+    /// The key with which messages without a group wait and go home, while all groups of the only consumers' broker are recalled.
+    /// They would otherwise overtake the groups' messages that return.
+    #[inline]
+    #[must_use]
+    pub const fn key_of_ungrouped(&self) -> Option<u16> {
+        self.ungrouped
     }
 
     /// Whether the choice of an owner takes so long that a broker may hang.

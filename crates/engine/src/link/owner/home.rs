@@ -13,7 +13,7 @@ use crate::ingest::{Body, Candidate, Source};
 use crate::link::flow::{Outflow, receive, transit};
 use crate::link::leaf;
 use crate::link::owner::doubt::{RESOLVE, Stuck};
-use crate::link::owner::{entry, relay, trail};
+use crate::link::owner::{entry, key_of_ungrouped, relay, trail};
 use crate::link::peer::connect::Link;
 use crate::link::routing::{demand, no_route, replay};
 use crate::scheduler::Task;
@@ -178,6 +178,7 @@ impl Sweep {
                     let queue = state.stores[key].expect_queue();
                     let of =
                         queue.routes.owners.as_ref().and_then(|it| it.key_of(queue, state.bodies.get(body)));
+                    let of = of.or_else(|| key_of_ungrouped(state, &state.stores[key]).filter(|_| is_there));
                     // If this broker has all undelivered messages of an absent one, they keep their order from here.
                     let has_all =
                         |of| is_direct && !self.has_sent(state, key, home) && !trail::has_key(state, key, of);
@@ -454,9 +455,11 @@ pub(crate) fn note_passing(state: &mut State, over: StoreKey, id: EventId) {
 /// The ticket of a message that leaves its home, if it may come back and has the origin of another store.
 pub(crate) fn ticket(store: &Store, event: &StoredEvent, message: &Message) -> Option<StoreUid> {
     let queue = store.queue().filter(|_| event.extra.as_ref().is_some_and(|extra| extra.origin.is_some()))?;
-    let has_key =
-        queue.routes.owners.as_ref()?.key_of(queue, Some(message)).is_some() || queue.is_exclusive();
-    (has_key && replay::passed(event).is_none()).then(|| ticket_for(store, event.id))
+    let owners = queue.routes.owners.as_ref()?;
+    let may_return = owners.key_of(queue, Some(message)).is_some()
+        || queue.is_exclusive()
+        || owners.assignment.has_sole_owner();
+    (may_return && replay::passed(event).is_none()).then(|| ticket_for(store, event.id))
 }
 
 /// Half of the identity under which a queue has given an id, and the id.

@@ -60,10 +60,11 @@ pub(crate) fn circle_of(state: &mut State, queue: &str) -> BTreeSet<BrokerId> {
 /// The owner of a message of a queue. One that is not in memory counts as having no group.
 pub(crate) fn owner_of(state: &State, store: &Store, event: &StoredEvent) -> Owner {
     let (queue, Some(owners)) = (store.expect_queue(), owners_of(store)) else { return Owner::Any };
-    let Some(key) =
-        owners.key_of(queue, state.bodies.get(event.body)).filter(|_| event.destination().is_none())
-    else {
+    if event.destination().is_some() {
         return Owner::Any;
+    }
+    let Some(key) = owners.key_of(queue, state.bodies.get(event.body)) else {
+        return key_of_ungrouped(state, store).map_or(Owner::Any, Owner::Unsettled);
     };
     if owners.assignment.own().has(key) {
         // The next consumer here may be younger than one at another broker.
@@ -96,6 +97,12 @@ pub(crate) fn owner_of(state: &State, store: &Store, event: &StoredEvent) -> Own
     } else {
         Owner::There(owner)
     }
+}
+
+/// The key with which messages without a group wait and go home, if they do now (NET-1302).
+#[inline]
+fn key_of_ungrouped(state: &State, store: &Store) -> Option<u16> {
+    owners_of(store)?.assignment.key_of_ungrouped().filter(|key| is_awaited(state, store, *key))
 }
 
 /// Whether a message has left a broker that owned its group. It may also have passed that broker before it became the owner.

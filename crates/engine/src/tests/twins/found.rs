@@ -1,7 +1,7 @@
 //! Histories in which the twins have differed.
 
 use super::deeds::{Absence, Deed, Disturbance, Division};
-use super::{GROUPED, SOLO, Shape, World, agree_if_disturbed};
+use super::{GROUPED, NO_GROUP, SOLO, Shape, World, agree_if_disturbed};
 
 fn agree(shape: &Shape, deeds: &[Deed]) {
     assert_eq!(World::new(shape).run(deeds).unwrap(), World::new(&Shape::new()).run(deeds).unwrap());
@@ -166,4 +166,16 @@ fn a_relay_that_becomes_the_owner_sends_the_message_home_that_was_in_doubt_there
     ];
     let shape = vec![(5, Some(0), 2), (1, Some(2), 1_000), (2, Some(2), 1)];
     agree_if_disturbed(World::new(&shape).at_compatibility_0_4(), &deeds).unwrap();
+}
+
+#[test]
+fn a_message_without_a_group_keeps_its_place_while_a_relay_recalls_the_route_to_a_former_consumer() {
+    let deeds = [
+        Deed::Attach { site: 0, queue: GROUPED, credit: 3 },
+        Deed::Mix { site: 1, names: vec![0, 0] },
+        Deed::Leave(0),
+        Deed::Wait,
+        Deed::Mix { site: 0, names: vec![0, NO_GROUP] },
+    ];
+    agree(&vec![(0, None, 1), (0, None, 1)], &deeds);
 }
