@@ -13,7 +13,7 @@ use crate::topic::copy::first_name;
 use crate::topic::virtual_topic;
 use crate::topic::{abroad, copy};
 use crate::view::View;
-use postroad_model::id::{EventId, JoinKey, Origin, StoreKey};
+use postroad_model::id::{EventId, JoinKey, Origin, StoreKey, StoreUid};
 use postroad_model::refusal::Code;
 use postroad_model::transit::Transit;
 use postroad_record::{Extra, Record, StoredEvent};
@@ -22,6 +22,8 @@ use std::sync::Arc;
 
 /// Stores that an event's path remembers at most (LOOP-3).
 pub(crate) const PATH_LENGTH: usize = 32;
+/// Ends the marks of network subscriptions in a path. They do not count as stores, and are never cut off.
+const END_OF_MARKS: StoreUid = StoreUid([0xfa; 16]);
 
 /// How far a batch got.
 #[derive(Debug, Default)]
@@ -445,7 +447,8 @@ impl State {
             if !self.topics.network.is_empty() && !store.is_queue() {
                 let topic = before.topic.as_ref().filter(|_| is_hidden).unwrap_or(&store.name);
                 let marks = crate::topic::network::entry::marks_for(self, topic, event);
-                let marks: Vec<_> = marks.into_iter().filter(|mark| !path.contains(mark)).collect();
+                let mut marks: Vec<_> = marks.into_iter().filter(|mark| !path.contains(mark)).collect();
+                marks.extend((!marks.is_empty() && !path.contains(&END_OF_MARKS)).then_some(END_OF_MARKS));
                 path.splice(..0, marks);
             }
             if !virtual_topic::rules(self).is_empty() && !store.is_queue() {
@@ -461,7 +464,8 @@ impl State {
             origin_store = origin_store.or_else(|| Some(self.topics.abroad.outward_text(&store.name)));
         }
         if path.len() > PATH_LENGTH {
-            path.drain(..path.len() - PATH_LENGTH);
+            let first = path.iter().position(|uid| *uid == END_OF_MARKS).map_or(0, |end| end + 1);
+            path.drain(first..first.max(path.len() - PATH_LENGTH));
         }
         Extra {
             origin: Some(origin),

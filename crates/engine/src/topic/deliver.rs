@@ -248,7 +248,10 @@ fn put_publication(broker: &mut Broker, topics: &TopicReader, event: &StoredEven
         path.splice(..0, marks_of_publication(log.origin_of(event)));
     }
     path.extend(placed.envelope.is_some().then_some(log.uid));
-    path.drain(..path.len().saturating_sub(PATH_LENGTH));
+    if path.len() > PATH_LENGTH {
+        // Each copy would keep the room for the marks of all subscriptions.
+        path = path.split_off(path.len() - PATH_LENGTH);
+    }
     let body = form_of(&mut broker.storage.state, topics, event)?;
     broker.storage.state.bodies.hold(body, false);
     let (publisher, report) =
