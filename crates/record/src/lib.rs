@@ -879,6 +879,11 @@ pub enum Record {
         /// Its generation.
         generation: Generation,
     },
+    /// This broker has started as a leaf, or as an ordinary broker after it was one.
+    LeafUntil {
+        /// The time at which it ceased to be a leaf; the greatest value while it is one.
+        until: WallMs,
+    },
 }
 
 impl Record {
@@ -915,7 +920,8 @@ impl Record {
             | Self::PoliciesApplied
             | Self::RouteTaken { .. }
             | Self::Forked { .. }
-            | Self::GenerationMet { .. } => 3,
+            | Self::GenerationMet { .. }
+            | Self::LeafUntil { .. } => 3,
             _ => 0,
         }
     }

@@ -168,6 +168,7 @@ impl Storage {
             Record::SubscriptionKnown { id, text } => {
                 self.state.topics.network.apply_known(&id, text.as_deref());
             }
+            Record::LeafUntil { until } => self.state.topics.network.leaf_until = until,
             Record::RetainedRemoved { topic, stamp } => {
                 self.state.topics.network.retained.apply_removed(&topic, stamp);
             }

@@ -61,6 +61,7 @@ impl Engine {
         self.storage().record(Record::Begun { incarnation }, true);
         gossip::make_network(&mut self.broker.storage.state);
         demand::find_made_queues(&mut self.broker.storage.state);
+        topic::network::entry::note_role(self.storage(), started);
         topic::network::note_definitions(self.storage());
         virtual_topic::review::note_all(self.storage());
         parked::find_parked(self.storage());

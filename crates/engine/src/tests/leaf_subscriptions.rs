@@ -5,7 +5,8 @@ use super::meaning::play;
 use super::network::Network;
 use super::network_topics::{connect, connect_with, queues, sessions};
 use super::rerouting::{restart, stop, texts};
-use super::script::attempted;
+use super::script::{attempted, stored};
+use super::twins::network_with_leaves;
 use postroad_model::definition::{DestinationPattern, LinkSettings};
 use postroad_network::Key;
 use postroad_record::FilterOptions;
@@ -195,4 +196,197 @@ fn a_filter_that_a_device_adds_at_a_cut_off_leaf_keeps_the_home_that_it_has_else
     play(&mut net, "pass 9");
     net.also_down = None;
     play(&mut net, "pass 40\nd: got D = 1");
+}
+
+/// As [`network`], but `c` is an ordinary broker.
+fn mixed_network() -> Network {
+    let both = (0, Some(1), 9);
+    let mut net = network_with_leaves(&vec![(0, None, 9), both, both, both], 2);
+    play(&mut net, "abcde: topic news subscriptions=network\npass 2");
+    net
+}
+
+fn restart_as(net: &mut Network, broker: usize, leaf: bool) {
+    net.brokers[broker].settings.leaf = leaf;
+    restart(net, broker);
+}
+
+/// More subscriptions than a path has stores.
+const MANY: usize = 40;
+
+/// Attaches the consumers `S0`, `S1` and so on, each to a subscription of its own.
+fn consume_many(net: &mut Network, broker: usize, options: &str) {
+    for n in 0..MANY {
+        ask(net, broker, &format!("consume S{n} topic://news/# durable=s{n} conn=app {options}"));
+    }
+}
+
+fn detach_many(net: &mut Network, broker: usize) {
+    (0..MANY).for_each(|n| ask(net, broker, &format!("detach S{n}")));
+}
+
+#[track_caller]
+fn assert_many_got(net: &Network, broker: usize, expected: &[&str]) {
+    for n in 0..MANY {
+        assert_eq!(texts(net, broker, &format!("S{n}")), expected, "subscription {n}");
+    }
+}
+
+/// The broker publishes, changes its role, and publishes again. Returns what a later subscriber gets.
+fn got_across_change(publisher: usize, subscriber: usize, has_moved_on: bool) -> String {
+    let mut net = mixed_network();
+    ask(&mut net, 0, &format!("consume A {DURABLE}"));
+    play(&mut net, "a: detach A");
+    if has_moved_on {
+        ask(&mut net, 4, &format!("consume E {DURABLE} credit=0"));
+    }
+    ask(&mut net, publisher, "publish topic://news/x 1 2");
+    let leaf = !net.brokers[publisher].settings.leaf;
+    restart_as(&mut net, publisher, leaf);
+    play(&mut net, "pass 30");
+    ask(&mut net, publisher, "publish topic://news/x 3");
+    ask(&mut net, publisher, "restart checkpoint");
+    net.cut_at(&[publisher]);
+    play(&mut net, "pass 30");
+    ask(&mut net, publisher, "publish topic://news/x 4");
+    if has_moved_on {
+        play(&mut net, "e: detach E");
+    }
+    ask(&mut net, subscriber, &format!("consume S {DURABLE}"));
+    play(&mut net, "pass 15");
+    texts(&net, subscriber, "S").join(" ")
+}
+
+#[test]
+fn a_broker_that_becomes_a_leaf_does_not_overtake_its_backlog() {
+    let got = [false, true].map(|has_moved_on| [0, 1, 2].map(|at| got_across_change(2, at, has_moved_on)));
+    assert_eq!(got, [["1 2 3 4"; 3]; 2]);
+}
+
+#[test]
+fn a_former_leaf_does_not_overtake_its_backlog_at_the_home() {
+    let got = [false, true].map(|has_moved_on| [0, 1, 3].map(|at| got_across_change(3, at, has_moved_on)));
+    assert_eq!(got, [["1 2 3 4"; 3]; 2]);
+}
+
+#[test]
+fn a_former_leaf_does_not_overtake_publications_that_wait_for_a_hub_or_for_the_home() {
+    let mut net = mixed_network();
+    consume_many(&mut net, 0, "");
+    detach_many(&mut net, 0);
+    stop(&mut net, 0);
+    play(&mut net, "d: publish topic://news/x 1\npass 1");
+    net.also_down = Some(3);
+    net.cut_at(&[3]);
+    play(&mut net, "d: publish topic://news/x 2");
+    restart_as(&mut net, 3, false);
+    net.also_down = None;
+    play(&mut net, "pass 20");
+    consume_many(&mut net, 3, "");
+    play(&mut net, "d: publish topic://news/x 3\npass 1");
+    net.down = None;
+    play(&mut net, "pass 40\nd: publish topic://news/x 4\npass 9");
+    assert_many_got(&net, 3, &["1", "2", "3", "4"]);
+}
+
+#[test]
+fn a_former_leaf_does_not_wait_for_the_home_of_a_later_subscription() {
+    let mut net = mixed_network();
+    ask(&mut net, 0, &format!("consume A {DURABLE}"));
+    restart_as(&mut net, 3, false);
+    play(&mut net, &format!("pass 9\na: close A; consume A2 {DURABLE}; detach A2\npass 1"));
+    stop(&mut net, 0);
+    play(&mut net, &format!("d: consume D {DURABLE}; publish topic://news/x 1\npass 9\nd: got D = 1"));
+}
+
+#[test]
+fn a_broker_that_becomes_a_leaf_stays_only_in_the_subscriptions_that_it_has_used() {
+    let mut net = mixed_network();
+    consume_many(&mut net, 0, "");
+    play(&mut net, "a: consume U topic://news/unused durable=u conn=app");
+    stop(&mut net, 2);
+    play(&mut net, "c: publish topic://news/x 1");
+    restart_as(&mut net, 2, true);
+    play(&mut net, "pass 30");
+    net.down = None;
+    play(&mut net, "pass 30\nc: publish topic://news/x 2\npass 9");
+    assert_many_got(&net, 0, &["1", "2"]);
+    assert_eq!(queues(&net)[2], MANY);
+    play(&mut net, "c: publish topic://news/unused 3\na: got U = 3; close S0\npass 1");
+    assert_eq!(queues(&net)[2], MANY - 1);
+}
+
+#[test]
+fn a_leaf_does_not_overtake_the_backlog_of_a_subscription_that_it_made_again() {
+    let mut net = network();
+    ask(&mut net, 0, &format!("consume A {DURABLE}"));
+    play(&mut net, "a: detach A");
+    stop(&mut net, 3);
+    ask(&mut net, 3, &format!("consume D {DURABLE}"));
+    play(&mut net, "d: detach D; publish topic://news/x 1");
+    net.down = None;
+    play(&mut net, &format!("pass 30\nd: publish topic://news/x 2\na: consume A2 {DURABLE}\npass 9"));
+    play(&mut net, "a: got A2 = 1 2");
+}
+
+#[test]
+fn any_number_of_subscriptions_that_a_cut_off_leaf_makes_again_have_each_publication_once() {
+    for home in [0, 2] {
+        let mut net = network();
+        consume_many(&mut net, home, "");
+        detach_many(&mut net, home);
+        stop(&mut net, 3);
+        consume_many(&mut net, 3, "");
+        play(&mut net, "d: publish topic://news/x 1");
+        net.down = None;
+        play(&mut net, "pass 40\nd: publish topic://news/x 2\npass 9");
+        assert_many_got(&net, 3, &["1", "2"]);
+    }
+}
+
+#[test]
+fn no_local_holds_for_any_number_of_subscriptions_at_a_leaf() {
+    let mut net = network();
+    consume_many(&mut net, 0, "no_local");
+    detach_many(&mut net, 0);
+    consume_many(&mut net, 2, "no_local");
+    play(&mut net, "c: publish topic://news/x 1 by=app; publish topic://news/x 2\npass 1");
+    assert_many_got(&net, 2, &["2"]);
+}
+
+#[test]
+fn any_number_of_subscriptions_into_queues_copy_a_publication_once() {
+    for (publisher, name) in [(2, "c"), (3, "d")] {
+        let mut net = mixed_network();
+        for n in 0..MANY {
+            play(&mut net, &format!("e{name}: queue q{n}; subscription s{n} topic=news/# to=q{n}"));
+        }
+        play(&mut net, &format!("pass 3\n{name}: publish topic://news/x 1\npass 3"));
+        for n in 0..MANY {
+            let copies =
+                [publisher, 4].map(|at| stored(&mut net.brokers[at], &format!("q{n}")).unwrap().len());
+            assert_eq!(copies, [1, 0], "queue {n} of {name}");
+        }
+    }
+}
+
+#[test]
+fn many_subscriptions_that_a_broker_joins_while_their_home_is_away_have_each_publication_once() {
+    let got = [2, 3].map(|broker| {
+        let mut net = mixed_network();
+        stop(&mut net, broker);
+        restart_as(&mut net, broker, false);
+        play(&mut net, "pass 1");
+        consume_many(&mut net, 0, "");
+        detach_many(&mut net, 0);
+        stop(&mut net, 0);
+        play(&mut net, "pass 20");
+        consume_many(&mut net, broker, "");
+        ask(&mut net, broker, "publish topic://news/x 1");
+        play(&mut net, "pass 1");
+        net.down = None;
+        play(&mut net, "pass 40");
+        texts(&net, broker, "S0").join(" ")
+    });
+    assert_eq!(got, ["1"; 2]);
 }

@@ -9,6 +9,7 @@ use super::histories::config;
 use super::meaning::play;
 use super::network::Network;
 use super::owners::part;
+use super::rerouting::restart;
 use super::script::{attempted, stored};
 use super::twins::{Shape, hubs, network_with_leaves, shape};
 use crate::command::Settlement;
@@ -59,6 +60,8 @@ enum Deed {
     Crash(usize),
     /// A pause in which a leaf forgets the subscriptions that it does not use.
     Rest,
+    /// All consumers leave, and a site restarts. Behind hubs, it becomes a leaf or ceases to be one.
+    Convert(usize),
 }
 
 fn deed() -> impl Strategy<Value = Deed> {
@@ -72,6 +75,7 @@ fn deed() -> impl Strategy<Value = Deed> {
         1 => (0..SITES, 0..TOPICS.len(), chance(0.5)).prop_map(|(site, topic, is_cut)| Deed::Clear { site, topic, is_cut }),
         1 => (0..6usize).prop_map(Deed::Crash),
         1 => Just(Deed::Rest),
+        2 => (0..SITES).prop_map(Deed::Convert),
     ]
 }
 
@@ -86,6 +90,8 @@ struct World {
     net: Network,
     /// Some brokers have several ways between them.
     is_meshed: bool,
+    /// The sites are linked only with hubs.
+    has_hubs: bool,
     clients: Vec<Client>,
     attached: usize,
     /// The site of each publication.
@@ -111,7 +117,8 @@ impl World {
         let (clients, sent, got, since, defined, latest, seen) = Default::default();
         let is_meshed =
             (1..).zip(shape).any(|(from, (one, other, _))| other.is_some_and(|it| it % from != one % from));
-        Self { net, is_meshed, clients, attached: 0, sent, got, since, defined, latest, seen }
+        let has_hubs = leaves > 0;
+        Self { net, is_meshed, has_hubs, clients, attached: 0, sent, got, since, defined, latest, seen }
     }
 
     /// The sites are the last brokers, so that the first ones are in between.
@@ -149,12 +156,17 @@ impl World {
             Deed::Leave { which, ends } => self.leave(which % self.clients.len(), ends)?,
             Deed::Rest => self.pass(22)?,
             Deed::Crash(broker) => {
-                while !self.clients.is_empty() {
-                    self.leave(0, false)?;
-                }
+                self.leave_all(false)?;
                 self.net.crash(broker % self.net.brokers.len());
                 self.net.cut();
                 self.come_back()?;
+            }
+            Deed::Convert(site) => {
+                self.leave_all(false)?;
+                let broker = self.broker_of(site);
+                self.net.brokers[broker].settings.leaf ^= self.has_hubs;
+                restart(&mut self.net, broker);
+                if self.has_hubs { self.pass(8)? } else { self.come_back()? }
             }
         }
         self.pass(1)?;
@@ -222,13 +234,18 @@ impl World {
         self.pass(1)
     }
 
+    fn leave_all(&mut self, ends: bool) -> Result<(), TestCaseError> {
+        while !self.clients.is_empty() {
+            self.leave(0, ends)?;
+        }
+        Ok(())
+    }
+
     /// Runs a history, and drains the subscriptions.
     fn run(mut self, deeds: &[Deed]) -> Result<Vec<String>, TestCaseError> {
         deeds.iter().try_for_each(|deed| self.act(deed))?;
         for ends in [false, true] {
-            while !self.clients.is_empty() {
-                self.leave(0, ends)?;
-            }
+            self.leave_all(ends)?;
             for subscription in (0..VOLATILE).filter(|_| !ends) {
                 self.act(&Deed::Attach { site: 1, subscription, selects: false, credit: 1_000 })?;
             }

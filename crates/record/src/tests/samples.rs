@@ -118,6 +118,7 @@ names! {
     RouteTaken,
     Forked,
     GenerationMet,
+    LeafUntil,
 }
 
 const STORE: StoreKey = StoreKey(300);
@@ -253,7 +254,7 @@ pub(super) fn samples() -> Vec<Record> {
     records
 }
 
-fn of_level_3() -> [Record; 7] {
+fn of_level_3() -> [Record; 8] {
     let generation = postroad_model::transit::Generation { number: 9, proof: "p".into() };
     let events = crate::Replicated { below: 7, uncommitted: vec![(7, 5)] };
     let stores = vec![crate::ForkedStore { uid: UID, events, scheduled: crate::Replicated::default() }];
@@ -269,6 +270,7 @@ fn of_level_3() -> [Record; 7] {
             fork: Box::new(crate::Fork { generation: generation.clone(), previous: 8, stores, prepared }),
         },
         Record::GenerationMet { link: "l".into(), id: PEER, generation },
+        Record::LeafUntil { until: 5 },
     ]
 }
 

@@ -4,22 +4,47 @@
 //! of the topics. Its publications come as ever to the subscription's home, which alone asks for them. Publications of the other brokers
 //! come there too, so these have a mark in front of the stores that they have passed.
 //!
-//! A leaf knows a subscription only for a while. So that its publications keep one way, it is an outsider unless it is the home.
+//! A leaf knows a subscription only for a while, so it is an outsider unless it has made it. The two ways have no common order, and no
+//! broker knows when its last publication was consumed. So each keeps its way as long as the subscription lasts, whatever its role is.
 
 use crate::broker::Broker;
 use crate::channel::named_object::{Object, ObjectName};
 use crate::state::State;
+use crate::storage::Storage;
 use crate::topic::network;
 use crate::topic::network::follow::{self, Heard};
 use crate::topic::network::register::{self, Life, Register};
 use crate::topic::settings::{self, before_wildcards};
-use postroad_model::id::{BrokerId, ObjectKey, StoreUid};
-use postroad_record::{FilterOptions, Owner, StoredEvent};
+use postroad_model::id::{BrokerId, ObjectKey, StoreUid, WallMs};
+use postroad_record::{FilterOptions, Owner, Record, StoredEvent};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// Marks that one publication takes along. A path has room for 32 stores.
+/// Marks above which one stands for all subscriptions of clients, where that is possible. Release 0.3 cuts a path to 32 entries.
 const MAX_MARKS: usize = 16;
+
+/// Stores that this broker has started as a leaf, or has ceased to be one.
+pub(crate) fn note_role(storage: &mut Storage, started: WallMs) {
+    let (state, before) = (&storage.state, storage.state.topics.network.leaf_until);
+    let until = if state.links.is_leaf() { WallMs::MAX } else { started };
+    let record = Record::LeafUntil { until };
+    if state.links.is_leaf() != (before == WallMs::MAX) && state.level >= record.level() {
+        storage.record(record, true);
+    }
+}
+
+/// Whether this broker's publications go through the home of a definition that replaces `before`. A former leaf may have published
+/// to any subscription of its time without knowing it.
+pub(super) fn is_via_home(state: &State, before: Option<&Register>, register: &Register) -> bool {
+    if register.home == BrokerId(state.broker_id) || register.life == Life::Ended {
+        return false;
+    }
+    let until = state.topics.network.leaf_until;
+    match before.filter(|before| before.life != Life::Ended && before.queue() == register.queue()) {
+        Some(before) => before.is_via_home,
+        None => state.links.is_leaf() || (until != 0 && register.line.max(register.after) <= until),
+    }
+}
 
 /// The mark of a subscription. A blank id stands for all subscriptions of clients, where these are too many.
 fn mark(state: &State, topic: &str, id: &str) -> StoreUid {
@@ -40,26 +65,29 @@ pub(crate) fn marks_for(state: &State, topic: &str, event: &StoredEvent) -> Vec<
     let objects = readers.iter().filter_map(|key| state.objects.get(&state.readers[*key].who.object()?));
     let objects: Vec<&Object> = objects.map(AsRef::as_ref).collect();
     let fillings: BTreeSet<String> = objects.iter().filter_map(|object| filling_id(state, object)).collect();
-    let mut ids: Vec<&str> = fillings.iter().map(String::as_str).take(MAX_MARKS - 1).collect();
-    if state.links.is_leaf() {
-        let settled = objects.iter().filter(|object| is_settled_at_leaf(state, object, event));
-        ids.extend(settled.filter_map(|object| client_id(object)).take(MAX_MARKS - ids.len()));
-        return ids.into_iter().map(|id| mark(state, topic, id)).collect();
-    }
-    let of_clients: Vec<&str> =
-        objects.iter().filter_map(|object| client_id(object)).take(MAX_MARKS + 1).collect();
-    match ids.len() + of_clients.len() <= MAX_MARKS {
-        true => ids.extend(of_clients),
-        false => ids.push(""),
+    let of_clients =
+        objects.iter().filter_map(|object| Some((*object, network::register_of(state, object)?)));
+    let of_clients: Vec<(&Object, &Register)> = of_clients.collect();
+    // A home applies the blank mark to the subscriptions that it sees this broker take part in. It may not see a leaf.
+    let is_blank = fillings.len() + of_clients.len() > MAX_MARKS
+        && !of_clients.is_empty()
+        && !state.links.is_leaf()
+        && of_clients.iter().all(|(_, register)| !register.is_via_home);
+    let mut ids: Vec<&str> = fillings.iter().map(String::as_str).collect();
+    if is_blank {
+        ids.push("");
+    } else {
+        let settled =
+            of_clients.iter().filter(|(object, it)| !it.is_via_home || is_own(state, object, event));
+        ids.extend(settled.filter_map(|(object, _)| client_id(object)));
     }
     ids.into_iter().map(|id| mark(state, topic, id)).collect()
 }
 
-/// Whether another home must leave out a leaf's publication: it is the subscriber's own, or the leaf has put it into the queue.
-fn is_settled_at_leaf(state: &State, object: &Object, event: &StoredEvent) -> bool {
+/// Whether a subscription with no-local leaves out a publication, because it is the subscriber's own.
+fn is_own(state: &State, object: &Object, event: &StoredEvent) -> bool {
     let publisher = event.extra.as_ref().and_then(|extra| extra.client_id());
-    let is_own = publisher.is_some() && publisher == state.readers[object.reader].no_local.as_deref();
-    is_own || network::register_of(state, object).is_some_and(|it| it.home == BrokerId(state.broker_id))
+    publisher.is_some() && publisher == state.readers[object.reader].no_local.as_deref()
 }
 
 /// Whether an object leaves a publication out: another broker puts it into the queue, or nobody waits for it.
@@ -79,7 +107,7 @@ pub(crate) fn leaves_out(state: &State, object: &Object, event: &StoredEvent) ->
         return true;
     }
     let goes_to_home = || !extra.is_local && settings::goes_abroad(state, topic);
-    if state.links.is_leaf() && register.home != BrokerId(state.broker_id) && goes_to_home() {
+    if register.is_via_home && goes_to_home() {
         return true;
     }
     entry_broker(event).zip(client_id(object)).is_some_and(|(entry, id)| {
@@ -149,6 +177,7 @@ pub(super) fn review_fillings(broker: &mut Broker) {
             user: String::new(),
             options: FilterOptions::default(),
             is_provisional: false,
+            is_via_home: false,
         };
         network::is_of_network(state, before_wildcards(filter)).then(|| (register.id(), register))
     };

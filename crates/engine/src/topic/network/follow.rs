@@ -239,7 +239,8 @@ fn tell(state: &mut State, id: &str) {
     let value = register.map(|register| {
         let is_live = register.life != Life::Ended;
         let is_consumed = is_live && consumers(state, register) > 0;
-        let mut wanted = Wanted::with_payload(u32::from(is_consumed), &register.text());
+        let told = Register { is_via_home: false, ..register.clone() };
+        let mut wanted = Wanted::with_payload(u32::from(is_consumed), &told.text());
         wanted.durable = register.life == Life::Sessions && session::network::is_kept(state, register);
         Value::Wanted(register.client().into_iter().fold(wanted, Wanted::with_client))
     });
@@ -251,6 +252,11 @@ fn tell(state: &mut State, id: &str) {
 /// Stores a definition, or forgets a subscription. Its object and its queue follow.
 pub(super) fn set(broker: &mut Broker, id: &str, register: Option<&Register>) {
     let before = broker.storage.state.topics.network.registers.get(id).cloned();
+    let register = register.map(|register| Register {
+        is_via_home: entry::is_via_home(&broker.storage.state, before.as_ref(), register),
+        ..register.clone()
+    });
+    let register = register.as_ref();
     if before.as_ref() != register {
         let text = register.map(Register::text);
         broker.storage.record(Record::SubscriptionKnown { id: id.to_owned(), text }, true);

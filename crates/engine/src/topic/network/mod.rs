@@ -55,6 +55,8 @@ pub(crate) struct Shared {
     watches: watch::Watches,
     /// Subscriptions from before the setting of which the log has told.
     earlier: usize,
+    /// The time at which this broker ceased to be a leaf: 0 if it never was one, the greatest value while it is one.
+    pub(crate) leaf_until: WallMs,
 }
 
 impl Shared {
@@ -78,6 +80,9 @@ impl Shared {
     pub(crate) fn visit(&self, visit: &mut dyn FnMut(Record)) {
         for (id, register) in &self.registers {
             visit(Record::SubscriptionKnown { id: id.to_string(), text: Some(register.text()) });
+        }
+        if self.leaf_until != 0 {
+            visit(Record::LeafUntil { until: self.leaf_until });
         }
         self.retained.visit(visit);
     }

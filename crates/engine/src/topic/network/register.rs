@@ -54,6 +54,9 @@ pub(crate) struct Register {
     /// A leaf has made it without its hubs' answer, and tells nobody until it has that.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_provisional: bool,
+    /// This broker does not fill the queue, because its publications go through the home. It stores that, and tells nobody.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_via_home: bool,
 }
 
 /// A hash that is the same in every version.

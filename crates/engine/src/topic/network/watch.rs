@@ -207,6 +207,7 @@ fn is_needed(state: &State, key: &Key) -> bool {
             return !is_stored_at_router(state, key, register);
         }
         register.home == BrokerId(state.broker_id)
+            || may_have_filled(state, register)
             || follow::consumers(state, register) > 0
             || session_of(register).is_some_and(|it| state.topics.network.watches.needed_at.contains_key(&it))
             || (register.life == Life::Sessions && session::network::is_kept(state, register))
@@ -214,6 +215,12 @@ fn is_needed(state: &State, key: &Key) -> bool {
     let own = register.map(Register::queue);
     let mut queues = queues_of(state, key.name()).into_iter().map(|queue| &state.stores[queue]);
     register.is_some_and(is_used) || queues.any(|it| it.taken() > 0 || own.as_deref() != Some(&*it.name))
+}
+
+/// Whether publications may have entered a subscription's queue here. Later ones would overtake them through the home.
+fn may_have_filled(state: &State, register: &Register) -> bool {
+    let queue = state.queues.get(register.queue().as_str());
+    !register.is_via_home && queue.is_some_and(|queue| state.stores[*queue].last_id() > 0)
 }
 
 /// Whether a broker that is no leaf has this definition, and so remembers it for the others.
