@@ -77,6 +77,8 @@ pub(super) struct Outage {
     pub(super) leaves: Option<usize>,
     /// A broker that crashes at the end of that time, and the seconds for which it is down.
     pub(super) later: Option<(usize, u64)>,
+    /// The end at which an operator resolves the messages in doubt.
+    pub(super) resolves: Option<usize>,
 }
 
 /// Each variant has an end of the link.
@@ -94,9 +96,10 @@ pub(super) fn disturbed_deed() -> impl Strategy<Value = Deed> {
     let seconds = prop::sample::select(vec![0, 2, 12]);
     let cause = prop_oneof![(0..2usize).prop_map(Cause::Crash), (0..2usize).prop_map(Cause::Cut)];
     let (leaves, later) = (prop::option::weighted(0.3, 0..8usize), prop::option::of((0..5usize, 0..4u64)));
-    let outage = (0..12usize, 0..9usize, seconds, cause, leaves, later).prop_map(
-        |(link, steps, seconds, cause, leaves, later)| {
-            Disturbance::Outage(Outage { link, steps, seconds, cause, leaves, later })
+    let resolves = prop::option::weighted(0.4, 0..2usize);
+    let outage = (0..12usize, 0..9usize, seconds, cause, leaves, later, resolves).prop_map(
+        |(link, steps, seconds, cause, leaves, later, resolves)| {
+            Disturbance::Outage(Outage { link, steps, seconds, cause, leaves, later, resolves })
         },
     );
     let maintenance = (0..12usize, any::<bool>(), 0..5usize)

@@ -5,7 +5,7 @@
 //! their entry broker, and no message waits beside a consumer that may take it. A queue's only consumer gets all messages of an entry
 //! broker in order, whatever their groups, if they have one route or `divert = "never"`. `POSTROAD_CASES_FACTOR` multiplies the histories.
 //!
-//! Further histories have restarts, cut and drained links, pauses and purges. A restart changes delivery counts, so there the twins must agree on
+//! Further histories have restarts, cut and drained links, pauses, purges and `link resolve`. A restart changes delivery counts, so there the twins must agree on
 //! the number of deliveries. Every delivery is checked for order. At compatibility 0.4, one or two brokers
 //! that do not divide the network are down for up to 65 seconds, while consumers move and another broker restarts.
 //! Keys with nothing in doubt must be served meanwhile, and `net stuck` must list the queues that wait.
@@ -29,6 +29,7 @@ use crate::command::Settlement;
 use crate::link::routing::demand::LINGER_MS;
 use postroad_model::compatibility::Compatibility;
 use postroad_model::definition::{Backoff, LinkSettings};
+use postroad_model::refusal::Code;
 use proptest::prelude::*;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -480,6 +481,9 @@ impl World {
         self.pass(500, 2)?;
         lost.iter().try_for_each(|attach| self.begin(attach))?;
         outage.leaves.iter().try_for_each(|which| self.begin(&Deed::Leave(*which)))?;
+        if let Some(end) = outage.resolves.filter(|_| self.net.barred.is_some()) {
+            self.resolve([ends[end], ends[1 - end]]);
+        }
         self.pass(1_000, outage.seconds)?;
         if let Some((broker, seconds)) = outage.later {
             let broker = broker % self.net.brokers.len();
@@ -497,6 +501,24 @@ impl World {
     fn order_link(&mut self, [from, to]: [usize; 2], order: LinkOrder) {
         let name = self.net.brokers[to].settings.name.clone();
         self.net.brokers[from].ask(Request::Link { name, order }).unwrap();
+    }
+
+    /// An operator looks at the peer, and says truthfully that it has all messages in doubt, or none.
+    fn resolve(&mut self, [from, to]: [usize; 2]) {
+        let name = self.net.brokers[to].settings.name.clone();
+        let [here, there] = [from, to].map(|end| self.net.brokers[end].engine.state());
+        let mut arrived = BTreeSet::new();
+        for flow in here.links.outflows.values().filter(|flow| *flow.to == name) {
+            let mut inflows = there.links.inflows.values().filter(|it| it.peer.0 == here.broker_id);
+            let seen = inflows.find(|it| *it.name == *here.stores[flow.queue].name).map_or(0, |it| it.seen);
+            arrived.extend(flow.given.iter().map(|given| given.number <= seen));
+        }
+        let order = LinkOrder::Resolve { queue: None, delivered: arrived.contains(&true) };
+        if arrived.len() < 2
+            && let Err(refusal) = self.net.brokers[from].ask(Request::Link { name, order })
+        {
+            assert_eq!(refusal.code, Code::NothingInDoubt);
+        }
     }
 
     /// Crashes a broker, and returns the deeds by which its consumers attach again.
