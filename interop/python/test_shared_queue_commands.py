@@ -141,3 +141,35 @@ def test_a_paused_queue_on_the_route_is_named_as_the_reason(line):
     assert b.cli("queue", "resume", "jobs").returncode == 0
     assert len(consumer.accept(6)) == 6
     eventually(lambda: depths([a, b], "jobs"), [0, 0])
+
+
+@pytest.mark.parametrize(("settings", "facts"), [({"exclusive": True}, {}), ({}, {"group_id": "g"})])
+def test_network_commands_keep_the_order_of_messages_along_a_route(make_broker, settings, facts):
+    brokers = a, b, c = [make_broker(name=name) for name in "ABC"]
+    for broker in brokers:
+        broker.queues("jobs", "later", **settings)
+    b.link(a, operators="manage")
+    c.link(b, operators="manage")
+    c.connect().receiver("jobs", credit=0)
+    sender = a.connect().sender("jobs")
+    for first, holder in enumerate((c, b, a)):
+        for number in (2 * first, 2 * first + 1):
+            sender.send(str(number), durable=True, **facts)
+        eventually(lambda first=first: depths(brokers, "jobs"), [0] * (2 - first) + [2] * (first + 1))
+        assert holder.cli("queue", "pause", "jobs").returncode == 0
+    for broker in brokers:
+        done = broker.cli("queue", "export", "jobs", "--network")
+        assert [json.loads(it)["body"] for it in done.stdout.splitlines()] == list("012345"), done.stderr
+        done = broker.cli("queue", "move", "jobs", "later", "--all", "--network")
+        assert done.returncode == 1 and "the oldest first: C (2), B (2), A (2)" in done.stderr, done.stderr
+    for count, name in enumerate("CBA", 1):
+        done = a.cli("queue", "move", "jobs", "later@A", "--all", "--at", name)
+        assert done.returncode == 0, done.stderr
+        eventually(lambda: depths([a], "later"), [2 * count])
+    assert a.connect().receiver("later", credit=6).accept(6) == list("012345")
+
+
+def test_a_network_move_checks_a_destination_at_another_broker(line):
+    done = line[0].cli("queue", "move", "jobs", "typo@C", "--all", "--network")
+    assert done.returncode == 1 and "'typo@C' does not exist there" in done.stderr, done.stderr
+    assert depths(line, "jobs") == [1, 2, 3]

@@ -697,6 +697,9 @@ pub struct EventView {
     pub max_attempts: Option<u32>,
     /// Origin store and event.
     pub origin: String,
+    /// The ids of the brokers that it has passed on its route here, beginning with its entry broker.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub passed: Vec<String>,
     /// Hop budget, if limited.
     pub hop_budget: Option<u8>,
     /// Message size in bytes.

@@ -6,6 +6,7 @@ use crate::admin::{DeadLetterView, EventView, ScheduledView, SettingsView, Store
 use crate::broker::Broker;
 use crate::channel::named_object::made_by_text;
 use crate::client::redelivery::Tries;
+use crate::link::routing::replay;
 use crate::manage::network;
 use crate::state::State;
 use crate::store::event_log::Entry;
@@ -105,6 +106,7 @@ pub(super) fn event_view(
         counted_attempts: deliveries.tries.counted,
         max_attempts: deliveries.limit,
         origin: format!("{}:{}", origin.store, origin.event),
+        passed: replay::passed(event).unwrap_or_default().iter().map(ToString::to_string).collect(),
         hop_budget: extra.and_then(|e| e.hops_left),
         size: broker.storage.state.bodies.size(event.body),
         destination: event.destination().map(|to| format!("{}@{}", to.store, to.broker)),

@@ -35,6 +35,7 @@ mod policies;
 pub(crate) mod print;
 pub(crate) mod retire;
 pub(crate) mod scheduled;
+mod shared_order;
 mod shared_queue;
 mod sites;
 pub(crate) mod status;

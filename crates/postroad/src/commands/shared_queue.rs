@@ -5,6 +5,7 @@ use super::dead_letters::{check_none_stuck, resend_pages};
 use super::events::PurgeArgs;
 use super::failure::{Failure, Outcome};
 use super::print::{self, cell, written};
+use super::shared_order::{Upstream, oldest_first};
 use postroad_api::{NetworkBrokerView, Purged, Station, Topology};
 use postroad_model::address::{Address, Kind};
 use serde::Serialize;
@@ -26,6 +27,24 @@ struct Holder {
     /// Its messages, including the scheduled ones.
     messages: u64,
     depth: u64,
+    #[serde(skip)]
+    id: String,
+    #[serde(skip)]
+    is_exclusive: bool,
+    /// Whether it is the broker at which the command runs.
+    #[serde(skip)]
+    is_here: bool,
+}
+
+impl Holder {
+    fn new(broker: String, id: String, queue: &Value) -> Self {
+        let (depth, is_exclusive) = (count(queue, "depth"), queue["exclusive"] == true);
+        Self { broker, messages: depth + count(queue, "scheduled"), depth, id, is_exclusive, is_here: false }
+    }
+
+    fn api(&self, api: &Api) -> Api {
+        if self.is_here { api.clone() } else { api.over_links(&self.broker) }
+    }
 }
 
 /// A broker that did not answer or refused.
@@ -37,9 +56,11 @@ struct Missed {
 
 /// The responses of the other brokers that share a queue.
 #[derive(Debug, Default)]
-struct Survey {
+pub(super) struct Survey {
     holders: Vec<Holder>,
     missed: Vec<Missed>,
+    /// Whether messages that must keep their order lie at several brokers.
+    is_spread: bool,
 }
 
 fn path_of(queue: &str) -> Path {
@@ -73,7 +94,7 @@ fn sharing(queue: &str) -> Path {
 }
 
 /// Asks brokers concurrently, and returns their responses in their order.
-fn ask_each<T: Send>(brokers: &[NetworkBrokerView], ask: impl Fn(&NetworkBrokerView) -> T + Sync) -> Vec<T> {
+fn ask_each<B: Sync, T: Send>(brokers: &[B], ask: impl Fn(&B) -> T + Sync) -> Vec<T> {
     std::thread::scope(|scope| {
         let parts = brokers.chunks(brokers.len().div_ceil(AT_ONCE).max(1));
         let ask = &ask;
@@ -112,22 +133,55 @@ impl Survey {
         drop_unrelated(&hurried(), queue, &mut brokers);
         let api = hurried();
         let responses = ask_each(&brokers, |broker| look(&api, broker, queue));
-        for (NetworkBrokerView { name: broker, .. }, response) in brokers.into_iter().zip(responses) {
+        for (NetworkBrokerView { name: broker, id, .. }, response) in brokers.into_iter().zip(responses) {
             match response {
                 Ok(None) => {}
-                Ok(Some(found)) => {
-                    let depth = count(&found, "depth");
-                    survey.holders.push(Holder {
-                        broker,
-                        messages: depth + count(&found, "scheduled"),
-                        depth,
-                    });
-                }
+                Ok(Some(found)) => survey.holders.push(Holder::new(broker, id, &found)),
                 Err(failure) => survey.missed.push(Missed { broker, reason: failure.what().to_owned() }),
             }
         }
         survey.holders.retain(|holder| holder.messages > 0);
         Ok(survey)
+    }
+
+    /// Asks the other brokers, and puts those with a producer's older messages first. This broker is among them if it has any.
+    pub(super) fn in_order(api: &Api, queue: &str) -> Outcome<Self> {
+        let mut survey = Self::of(api, queue, None)?;
+        if let Some(found) = api.find(&path_of(queue))?.filter(|it| count(it, "depth") > 0) {
+            let status = api.get(&Path::of("status"))?;
+            let here = Holder::new(read(&status["name"])?, read(&status["broker_id"])?, &found);
+            survey.holders.insert(0, Holder { is_here: true, ..here });
+        }
+        if survey.holders.len() < 2 {
+            return Ok(survey);
+        }
+        let is_exclusive = survey.holders.iter().any(|holder| holder.is_exclusive);
+        let holders = std::mem::take(&mut survey.holders);
+        let responses = ask_each(&holders, |it| Upstream::at(&it.api(api), &path_of(queue), is_exclusive));
+        let mut known = Vec::new();
+        for (holder, response) in holders.into_iter().zip(responses) {
+            match response {
+                Ok(upstream) => known.push((holder, upstream)),
+                Err(failure) if holder.is_here => return Err(failure),
+                Err(failure) => {
+                    survey.missed.push(Missed { broker: holder.broker, reason: failure.what().to_owned() });
+                }
+            }
+        }
+        let is_passed = |id: &String| known.iter().any(|(_, upstream)| upstream.ordered.contains(id));
+        survey.is_spread = known.iter().any(|(holder, _)| is_passed(&holder.id));
+        survey.holders = oldest_first(known, |holder| &holder.id);
+        Ok(survey)
+    }
+
+    /// Whether the messages here come first. If so, this broker is removed from the list.
+    pub(super) fn take_here(&mut self) -> bool {
+        match self.holders.iter().position(|holder| holder.is_here) {
+            Some(0) => drop(self.holders.remove(0)),
+            Some(_) => return false,
+            None => {}
+        }
+        true
     }
 
     /// A leaf lists only the brokers that concern it, and its hubs know the others.
@@ -236,15 +290,33 @@ pub(super) fn purge(api: &Api, queue: &str, which: PurgeArgs, asks: bool) -> Out
 /// Moves the messages of a queue here and at the brokers that share it. All go to the destination that `to` means here.
 pub(super) fn move_to(api: &Api, queue: &str, to: &str, which: &PurgeArgs) -> Outcome {
     let mut from_afar = Address::parse(to, None).map_err(|refusal| Failure::usage(refusal.message))?;
-    if from_afar.broker.is_none() && from_afar.kind.is_none_or(|kind| kind == Kind::Queue) {
-        from_afar.broker = Some(read(&api.get(&Path::of("status"))?["name"])?);
+    if from_afar.kind.is_none_or(|kind| kind == Kind::Queue) {
+        let own: String = read(&api.get(&Path::of("status"))?["name"])?;
+        let broker = from_afar.broker.get_or_insert_with(|| own.clone()).clone();
         // Messages from other brokers create no queue, and would become dead letters.
         let arrival = Path::of("explain").query("address", &from_afar.to_string()).query("intent", "arrive");
-        if api.view::<Station>(&arrival)?.error.is_some() {
-            let text =
-                format!("'{}' does not exist here, or takes no messages from other brokers", written(to));
+        let is_refused = if broker == own {
+            api.view::<Station>(&arrival)?.error.is_some()
+        } else {
+            // A broker that is down, or answers no operators, may well have the queue.
+            api.over_links(&broker).view::<Station>(&arrival).is_ok_and(|station| station.error.is_some())
+        };
+        if is_refused {
+            let (to, at) = (written(to), if broker == own { "here" } else { "there" });
+            let text = format!("'{to}' does not exist {at}, or takes no messages from other brokers");
             return Err(Failure::failed(text).with_advice("create the queue first"));
         }
+    }
+    let survey = Survey::in_order(api, queue)?;
+    if survey.is_spread {
+        // They would travel to the destination side by side.
+        let text = format!(
+            "nothing was moved, because messages that keep their order lie at several brokers, the oldest first: {}",
+            survey.holders_text()
+        );
+        return Err(Failure::failed(text).with_advice(
+            "pause the queue at these brokers. Then move at one after the other with --at, each when the messages before have arrived",
+        ));
     }
     everywhere(api, queue, ("resent", "sent on"), |api, is_here| {
         let to = if is_here { to.to_owned() } else { from_afar.to_string() };
@@ -254,22 +326,22 @@ pub(super) fn move_to(api: &Api, queue: &str, to: &str, which: &PurgeArgs) -> Ou
     })
 }
 
-/// Runs `act` at each other broker with messages of a queue, and returns those that were left out.
+/// Runs `act` at each broker of a survey, and returns those that were left out.
 pub(super) fn at_holders(
     api: &Api,
     queue: &str,
+    mut survey: Survey,
     mut act: impl FnMut(&Api, &str) -> Outcome,
-) -> Outcome<LeftOut> {
-    let mut survey = Survey::of(api, queue, None)?;
-    for Holder { broker, .. } in std::mem::take(&mut survey.holders) {
-        let there = api.over_links(&broker);
+) -> LeftOut {
+    for holder in std::mem::take(&mut survey.holders) {
+        let there = holder.api(api);
         let done = is_shared(&there, queue)
-            .and_then(|is_shared| if is_shared { act(&there, &broker) } else { Ok(()) });
+            .and_then(|is_shared| if is_shared { act(&there, &holder.broker) } else { Ok(()) });
         if let Err(failure) = done {
-            survey.missed.push(Missed { broker, reason: failure.what().to_owned() });
+            survey.missed.push(Missed { broker: holder.broker, reason: failure.what().to_owned() });
         }
     }
-    Ok(LeftOut(survey))
+    LeftOut(survey)
 }
 
 /// The brokers at which a command could not do its work.
@@ -299,14 +371,15 @@ fn everywhere(
     is_shared(api, queue)?;
     let here = if is_only_elsewhere(api, queue)? { 0 } else { act(api, true)? };
     let (mut total, mut others, mut lines) = (here, Vec::new(), vec![format!("{here} {verb} here")]);
-    let left_out = at_holders(api, queue, |there, broker| {
+    let survey =
+        Survey::of(api, queue, None).map_err(|failure| failure.and(&format!(". {here} {verb} here")))?;
+    let left_out = at_holders(api, queue, survey, |there, broker| {
         let count = act(there, false)?;
         total += count;
         lines.push(format!("{count} {verb} at {}", cell(&broker)));
         others.push(json!({ "broker": broker, member: count }));
         Ok(())
     });
-    let left_out = left_out.map_err(|failure| failure.and(&format!(". {here} {verb} here")))?;
     if api.json {
         print::json(&json!({ member: total, "other_brokers": others, "left_out": left_out.0.missed }))?;
     } else {

@@ -5,16 +5,15 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use postroad_api::{EventView, Items};
+use postroad_api::EventView;
 use postroad_client::codec::message::Header;
 
 use super::json_body::Split;
 use super::json_line;
 use crate::commands::api::{Api, Path, read};
 use crate::commands::failure::{Failure, Outcome};
+use crate::commands::shared_order;
 
-/// Messages of one page. A response crosses links only up to 256 KiB, and a message's excerpt can take a good part of that.
-const PAGES: [usize; 2] = [100, 1];
 /// Bytes of a message in one response.
 const PIECE: usize = 128 * 1024;
 
@@ -28,23 +27,13 @@ pub(super) fn write_all(
 ) -> Outcome {
     let queue = Path::of("queues").name(queue);
     let browse = filter.iter().fold(queue.clone().word("browse"), |path, it| path.query("filter", it));
-    let mut path = browse.clone();
-    loop {
-        let page =
-            |size: usize| there.view::<Items<EventView>>(&path.clone().query("max", &size.to_string()));
-        let Items { items, next } = match page(PAGES[0]) {
-            Err(failure) if failure.code() == "ANSWER_TOO_LARGE" => page(PAGES[1])?,
-            other => other?,
-        };
-        for event in items {
-            if let Some(message) = fetch(there, &queue, &event)? {
-                json_line::write(out, message)?;
-                *count += 1;
-            }
+    shared_order::browse(there, &browse, |event| {
+        if let Some(message) = fetch(there, &queue, event)? {
+            json_line::write(out, message)?;
+            *count += 1;
         }
-        let Some(after) = next else { return Ok(()) };
-        path = browse.clone().query("after", &after);
-    }
+        Ok(true)
+    })
 }
 
 /// Reads a whole message. Returns `None` if it has been consumed meanwhile.

@@ -18,7 +18,7 @@ use super::{block_on, export_network, json_line, show};
 use crate::commands::api::{Api, ApiArgs};
 use crate::commands::init::unwritable;
 use crate::commands::print::{self, Form};
-use crate::commands::shared_queue::{self, LeftOut};
+use crate::commands::shared_queue::{self, LeftOut, Survey};
 
 /// Messages that are asked for at once.
 const BATCH: u32 = 500;
@@ -42,6 +42,7 @@ struct Others {
     api: Api,
     queue: String,
     filter: Option<String>,
+    survey: Survey,
 }
 
 /// The number of exported messages, and the brokers that `--network` has left out.
@@ -52,12 +53,12 @@ struct Written {
 
 impl Written {
     /// Appends the messages of the other brokers.
-    fn add(&mut self, others: Option<&Others>, out: impl Write) -> Result<(), Failure> {
-        let Some(Others { api, queue, filter }) = others else { return Ok(()) };
+    fn add(&mut self, others: Option<Others>, out: impl Write) -> Result<(), Failure> {
+        let Some(Others { api, queue, filter, survey }) = others else { return Ok(()) };
         let mut out = BufWriter::new(out);
-        self.left_out = Some(shared_queue::at_holders(api, queue, |there, _| {
-            export_network::write_all(there, queue, filter.as_deref(), &mut out, &mut self.count)
-        })?);
+        self.left_out = Some(shared_queue::at_holders(&api, &queue, survey, |there, _| {
+            export_network::write_all(there, &queue, filter.as_deref(), &mut out, &mut self.count)
+        }));
         Ok(out.flush()?)
     }
 
@@ -72,10 +73,14 @@ impl ExportArgs {
         if self.network && kind != "queue" {
             return Err(Failure::usage("--network applies only to queues"));
         }
-        let others = self.network.then(|| api.clone().connect()).transpose()?;
-        let others = others.map(|api| Others { api, queue: self.name.clone(), filter: self.filter.clone() });
-        let is_only_elsewhere = others.as_ref().map(|it| shared_queue::is_only_elsewhere(&it.api, &it.queue));
-        let is_here = is_only_elsewhere.transpose()? != Some(true);
+        let (mut others, mut is_here) = (None, true);
+        if self.network {
+            let (api, queue, filter) = (api.clone().connect()?, self.name.clone(), self.filter.clone());
+            let mut survey = Survey::in_order(&api, &queue)?;
+            // If other brokers have older messages, this one is read in its turn, as they are.
+            is_here = survey.take_here() && !shared_queue::is_only_elsewhere(&api, &queue)?;
+            others = Some(Others { api, queue, filter, survey });
+        }
         let (form, connect) = (Form { json: api.json }, ConnectArgs::of(api.into_target()?)?);
         block_on(async {
             let client = connect.connect().await?;
@@ -93,14 +98,14 @@ impl ExportArgs {
             let Some(path) = self.file.as_deref().filter(|path| *path != Path::new("-")) else {
                 let mut written = write_all(receiver, io::stdout().lock()).await?;
                 client.close().await?;
-                written.add(others.as_ref(), io::stdout().lock())?;
+                written.add(others, io::stdout().lock())?;
                 return written.check();
             };
             let written = write_file(path, async |file| {
                 let mut written = write_all(receiver, file).await?;
                 // The requests to other brokers block, so this connection would miss its heartbeats.
                 client.close().await?;
-                written.add(others.as_ref(), file)?;
+                written.add(others, file)?;
                 Ok(written)
             });
             let written = written.await?;
