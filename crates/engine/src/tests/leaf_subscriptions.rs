@@ -372,7 +372,7 @@ fn any_number_of_subscriptions_into_queues_copy_a_publication_once() {
 
 #[test]
 fn many_subscriptions_that_a_broker_joins_while_their_home_is_away_have_each_publication_once() {
-    let got = [2, 3].map(|broker| {
+    for broker in [2, 3] {
         let mut net = mixed_network();
         stop(&mut net, broker);
         restart_as(&mut net, broker, false);
@@ -386,7 +386,6 @@ fn many_subscriptions_that_a_broker_joins_while_their_home_is_away_have_each_pub
         play(&mut net, "pass 1");
         net.down = None;
         play(&mut net, "pass 40");
-        texts(&net, broker, "S0").join(" ")
-    });
-    assert_eq!(got, ["1"; 2]);
+        assert_many_got(&net, broker, &["1"]);
+    }
 }

@@ -130,6 +130,25 @@ fn the_copies_of_a_join_keep_their_order_too() {
 }
 
 #[test]
+fn the_copies_of_a_join_without_a_group_keep_their_places_in_a_recall() {
+    let mut net = star();
+    play(
+        &mut net,
+        "acd: queue jobs
+         a: consume A jobs
+         c: publish jobs 9{group=g}
+         a: got A = 9; ack A 9; close A
+         pass 1
+         c: consume C jobs credit=0
+         a: channel events; join events->jobs; publish events 1 2
+         a: publish events 3{group=g} 4
+         pass 1
+         c: credit C 9
+         c: got C = 1..4",
+    );
+}
+
+#[test]
 fn messages_are_back_in_their_places_after_a_restart() {
     for restart in ["crash", "restart", "restart checkpoint"] {
         let mut net = star();

@@ -226,9 +226,13 @@ fn end_queued(broker: &mut Broker, object: ObjectKey, reason: &str) -> bool {
 
 fn put_publication(broker: &mut Broker, topics: &TopicReader, event: &StoredEvent) -> Result<(), Refusal> {
     let placed = queue_to_fill(&mut broker.storage, &topics.to)?;
-    let Extra { topic, dead, mut path, is_local, .. } = event.extra.as_deref().cloned().unwrap_or_default();
+    let none = Extra::default();
+    let Extra { topic, dead, path, is_local, .. } = event.extra.as_deref().unwrap_or(&none);
+    // The marks of all subscriptions may stand in front.
+    let (topic, dead, mut path) =
+        (topic.clone(), dead.clone(), path[path.len().saturating_sub(PATH_LENGTH)..].to_vec());
     // One of another broker has the flag only so that it goes to no further subscribers.
-    let is_local = is_local && (topics_of_queue(&topics.to).is_none() || replay::passed(event).is_none());
+    let is_local = *is_local && (topics_of_queue(&topics.to).is_none() || replay::passed(event).is_none());
     // A message comes back as a dead letter on a channel, or from a channel of another broker.
     let log = broker.storage.topic_log();
     let log = &broker.storage.state.stores[log];
@@ -248,10 +252,6 @@ fn put_publication(broker: &mut Broker, topics: &TopicReader, event: &StoredEven
         path.splice(..0, marks_of_publication(log.origin_of(event)));
     }
     path.extend(placed.envelope.is_some().then_some(log.uid));
-    if path.len() > PATH_LENGTH {
-        // Each copy would keep the room for the marks of all subscriptions.
-        path = path.split_off(path.len() - PATH_LENGTH);
-    }
     let body = form_of(&mut broker.storage.state, topics, event)?;
     broker.storage.state.bodies.hold(body, false);
     let (publisher, report) =

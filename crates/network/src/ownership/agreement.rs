@@ -72,7 +72,8 @@ pub(super) struct Agreement {
     round_began_at: u64,
     /// The time of the first review that has seen the current claims.
     claims_since: Option<u64>,
-    is_overdue: bool,
+    /// Milliseconds for which they had lasted at the last review.
+    claims_age: u64,
     previous_round: Option<AnsweredRound>,
     /// The time at which the last exclusive consumer here left.
     left_at: Option<u64>,
@@ -147,7 +148,7 @@ impl Agreement {
         self.foreign = (self.foreign | self.of_others(|_, it| it.owns | it.claimed())) - self.own.owns;
 
         self.claims_since = self.has_claims().then(|| self.claims_since.unwrap_or(now));
-        self.is_overdue = self.claims_since.is_some_and(|since| now >= since + OVERDUE_MS);
+        self.claims_age = self.claims_since.map_or(0, |since| now.saturating_sub(since));
 
         let local = &review.local;
         if self.own.rank.is_some() {
@@ -191,7 +192,6 @@ impl Agreement {
             self.open(&review.local);
         }
         self.release_keys(&review);
-        self.widen_own_recall(&mut review);
         let is_recalled = self.follow_recalls(review.local.rerouted);
         self.update_recall(&review, rounds, now, out);
         self.take_spare_groups(&review);
@@ -317,13 +317,6 @@ impl Agreement {
         };
         self.unused_once = self.unused_once & self.own.owns;
         self.unused_twice = self.unused_twice & self.own.owns;
-    }
-
-    /// With the only consumers, recalls all groups in place of some, so that their messages go home together and keep their order.
-    fn widen_own_recall(&self, review: &mut Review) {
-        if self.is_sole(review) && !((review.local.rerouted & self.own.owns) - self.in_doubt()).is_empty() {
-            review.local.rerouted = review.local.rerouted | self.own.owns;
-        }
     }
 
     /// Notes the own keys that other brokers recall or that are `rerouted` here, and returns whether there are new ones.
@@ -537,8 +530,6 @@ impl Agreement {
         let has_one_taker = usize::from(local.has_consumer) + local.remote_consumers.len() == 1
             && local.remote_consumers.is_disjoint(&peers.earlier);
         let awaited = if has_one_taker { KeySet::groups() - self.in_doubt() } else { KeySet::default() };
-        let renewed = awaited & (self.own.renewing | self.of_others(|_, it| it.renewing));
-        let are_all_recalled = !renewed.is_empty() && (self.owned_by_any() & awaited).is_empty();
         Box::new(Assignment {
             circle: review.peers.circle.clone(),
             is_exclusive: best.is_some() || self.has_unranked_demand(review),
@@ -546,11 +537,20 @@ impl Agreement {
                 && self.statements().any(|(_, it)| it.is_defined_exclusive),
             own: self.own.owns,
             others: owners.filter(|(_, keys)| !keys.is_empty()).collect(),
-            is_overdue: self.is_overdue,
+            is_overdue: self.claims_age >= OVERDUE_MS,
             has_sole_owner: self.statements().any(|(_, it)| it.is_sole),
             awaited,
-            ungrouped: are_all_recalled.then(|| (0..WHOLE_QUEUE).find(|key| renewed.has(*key))).flatten(),
+            ungrouped: self.key_of_ungrouped(awaited, peers),
         })
+    }
+
+    /// One of the `awaited` groups, if all of them are recalled. An entry broker that does not hold the returning messages sends them
+    /// again at once, so that no round is quiet: one of release 0.3 always does, and the time limit is for all others.
+    fn key_of_ungrouped(&self, awaited: KeySet, peers: &Peers) -> Option<u16> {
+        let renewed = awaited & (self.own.renewing | self.of_others(|_, it| it.renewing));
+        let are_all_recalled = !renewed.is_empty() && (self.owned_by_any() & awaited).is_empty();
+        let may_return = are_all_recalled && peers.earlier.is_empty() && self.claims_age < ROUND_TIMEOUT_MS;
+        may_return.then(|| (0..WHOLE_QUEUE).find(|key| renewed.has(*key)))?
     }
 
     /// The broker with the first consumer of an exclusive queue. Returns `None` if no broker has an exclusive consumer.

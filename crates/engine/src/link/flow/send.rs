@@ -234,7 +234,7 @@ impl<'a> Giver<'a> {
                 origin,
                 hops_left: extra.hops_left,
                 archived: extra.archived.then_some(extra.archive_duplicate),
-                path: home::ticket(store, event, &message)
+                path: home::ticket(store, event)
                     .or_else(|| {
                         state.links.is_leaf().then(|| second::mark(state, self.line.conn, store, event))?
                     })

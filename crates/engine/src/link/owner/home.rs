@@ -13,7 +13,7 @@ use crate::ingest::{Body, Candidate, Source};
 use crate::link::flow::{Outflow, receive, transit};
 use crate::link::leaf;
 use crate::link::owner::doubt::{RESOLVE, Stuck};
-use crate::link::owner::{entry, key_of_ungrouped, relay, trail};
+use crate::link::owner::{circle_of, entry, key_of_ungrouped, trail};
 use crate::link::peer::connect::Link;
 use crate::link::routing::{demand, no_route, replay};
 use crate::scheduler::Task;
@@ -22,7 +22,6 @@ use crate::store::Store;
 use crate::store::event_log::Hold;
 use crate::store::origins::Verdict;
 use postroad_model::id::{BrokerId, EventId, FlowKey, Origin, StoreKey, StoreUid};
-use postroad_model::message::Message;
 use postroad_model::refusal::Refusal;
 use postroad_model::transit::{Destination, Transit};
 use postroad_network::ownership::KeySet;
@@ -119,9 +118,7 @@ impl Sweep {
             let Some(to) = event.destination() else { continue };
             if !state.links.named_brokers.get(to.broker.as_str()).is_some_and(|home| circle.contains(home)) {
                 self.excused += 1;
-                if relay::is_strict(state) {
-                    self.absent.entry(over).or_default().insert(to.broker.clone());
-                }
+                self.absent.entry(over).or_default().insert(to.broker.clone());
             } else if let Some(neighbour) = in_doubt.get(&id) {
                 stuck.entry(Arc::clone(neighbour)).or_default().push(id);
                 self.excused += 1;
@@ -381,6 +378,12 @@ pub(crate) fn resolve(broker: &mut Broker, link: &str, only: Option<&str>) -> Re
             }
         }
     }
+    // Messages whose entry broker is reachable again go on by another route.
+    let state = &mut broker.storage.state;
+    chosen.retain(|(queue, home)| {
+        let home = state.links.named_brokers.get(home.as_str()).copied();
+        home.is_none_or(|home| !circle_of(state, queue).contains(&home))
+    });
     release(broker, |_, home| chosen.contains(&(home.store.clone(), home.broker.clone())))
 }
 
@@ -453,13 +456,9 @@ pub(crate) fn note_passing(state: &mut State, over: StoreKey, id: EventId) {
 }
 
 /// The ticket of a message that leaves its home, if it may come back and has the origin of another store.
-pub(crate) fn ticket(store: &Store, event: &StoredEvent, message: &Message) -> Option<StoreUid> {
+pub(crate) fn ticket(store: &Store, event: &StoredEvent) -> Option<StoreUid> {
     let queue = store.queue().filter(|_| event.extra.as_ref().is_some_and(|extra| extra.origin.is_some()))?;
-    let owners = queue.routes.owners.as_ref()?;
-    let may_return = owners.key_of(queue, Some(message)).is_some()
-        || queue.is_exclusive()
-        || owners.assignment.has_sole_owner();
-    (may_return && replay::passed(event).is_none()).then(|| ticket_for(store, event.id))
+    (queue.routes.owners.is_some() && replay::passed(event).is_none()).then(|| ticket_for(store, event.id))
 }
 
 /// Half of the identity under which a queue has given an id, and the id.

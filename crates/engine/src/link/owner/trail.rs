@@ -452,9 +452,10 @@ pub(super) fn review(broker: &mut Broker, queue: StoreKey) -> Rerouted {
     };
     trails.rerouted = trails.rerouted & remote_keys(&stores[queue]);
     let owned = stores[queue].expect_queue().routes.assignment().map(|it| *it.own()).unwrap_or_default();
-    let (mut own, mut early) = (KeySet::default(), KeySet::default());
+    let (mut own, mut early, mut intact) = (KeySet::default(), KeySet::default(), KeySet::default());
     for trail in &trails.all {
         own = own | (trail.keys & owned);
+        intact = intact | ((trail.keys & owned) - trail.reopened - trail.interrupted - trails.blocked);
         // A neighbour that restarts may hold messages of the old route.
         if trail.presence.0 != Presence::InCircle && now.mono < trail.presence.1 + GRACE_MS {
             early = early | trail.keys;
@@ -464,7 +465,12 @@ pub(super) fn review(broker: &mut Broker, queue: StoreKey) -> Rerouted {
     if !trails.rerouted.is_empty() && now.mono < trails.since + GRACE_MS && network.has_lost_brokers() {
         early = early | trails.rerouted;
     }
-    Rerouted { own, due: (trails.rerouted | own) - early }
+    let (due, intact) = ((trails.rerouted | own) - early, intact - early);
+    // A single consumer gets all groups in order, so they go home together. An outage has ended that order already.
+    let state = &broker.storage.state;
+    let is_whole = !intact.is_empty()
+        && (0..WHOLE_QUEUE).any(|key| intact.has(key) && is_awaited(state, &state.stores[queue], key));
+    Rerouted { own, due: if is_whole { due | (owned - early) } else { due } }
 }
 
 /// Forgets the trails of keys whose messages have left this broker for home. Those in doubt have not, and a relay may yet fail

@@ -1,6 +1,6 @@
 //! Histories in which the twins have differed.
 
-use super::deeds::{Absence, Deed, Disturbance, Division};
+use super::deeds::{Absence, Cause, Deed, Disturbance, Division, Outage};
 use super::{GROUPED, NO_GROUP, SOLO, Shape, World, agree_if_disturbed};
 
 fn agree(shape: &Shape, deeds: &[Deed]) {
@@ -178,4 +178,39 @@ fn a_message_without_a_group_keeps_its_place_while_a_relay_recalls_the_route_to_
         Deed::Mix { site: 0, names: vec![0, NO_GROUP] },
     ];
     agree(&vec![(0, None, 1), (0, None, 1)], &deeds);
+}
+
+#[test]
+fn all_groups_keep_their_order_while_a_new_consumers_broker_recalls_its_own_route_of_one() {
+    let deeds = [
+        Deed::Attach { site: 1, queue: GROUPED, credit: 3 },
+        Deed::Mix { site: 0, names: vec![0] },
+        Deed::Leave(0),
+        Deed::Wait,
+        Deed::Attach { site: 0, queue: GROUPED, credit: 1_000 },
+        Deed::Mix { site: 1, names: vec![0, 1, NO_GROUP, 0, 2] },
+    ];
+    agree(&vec![(0, None, 1_000)], &deeds);
+    agree(&vec![(0, None, 1), (0, None, 1)], &deeds);
+}
+
+#[test]
+fn an_entry_broker_that_restarts_while_its_messages_return_over_a_failed_link_waits_for_them() {
+    let outage = Outage {
+        link: 0,
+        steps: 0,
+        seconds: 2,
+        cause: Cause::Crash(0),
+        leaves: None,
+        later: None,
+        resolves: None,
+    };
+    let second = Outage { link: 10, cause: Cause::Cut(0), later: Some((4, 1)), ..outage };
+    let deeds = [
+        Deed::Disturb { site: 0, queue: SOLO, name: 1, by: Disturbance::Outage(outage) },
+        attach(1, 0),
+        Deed::Disturb { site: 2, queue: 0, name: 1, by: Disturbance::Outage(second) },
+    ];
+    let shape = vec![(0, Some(5), 1), (4, Some(0), 1), (4, Some(0), 1), (1, Some(2), 2)];
+    agree_if_disturbed(World::new(&shape), &deeds).unwrap();
 }
