@@ -333,6 +333,31 @@ def a_message_of_an_unreachable_entry_broker_when_the_consumer_changes(make):
     return "delivered" if hub.depth("jobs", "queues") else "waiting"
 
 
+@probe("subscription-start", before=["earlier", "later"], after=["later"])
+def a_publication_that_waited_at_another_broker_when_a_network_subscription_began(make):
+    entry, home = (make(config='[[topic]]\nname = "net"\nsubscriptions = "network"\n', name=name) for name in "AB")
+    entry.api.must("PUT", "links", "B", body={"address": [home.url]})
+
+    def await_subscriptions(count):
+        eventually(lambda: sum(it["name"].startswith("$subscription/") for it in entry.api.must("GET", "queues")["items"]), count)
+
+    home.connect("first").receiver("net/x", capability="topic", name="s", durable=True)
+    await_subscriptions(1)
+    sender, watcher = entry.connect().sender("net/x", capability="topic"), home.connect().receiver("net/x", capability="topic")
+    sender.send("first", durable=True)
+    assert watcher.accept(1) == ["first"]
+    entry.api.must("POST", "links", "B", "stop")
+    sender.send("earlier", durable=True)
+    second = home.connect("second").receiver("net/x", capability="topic", name="s", durable=True)
+    entry.api.must("POST", "links", "B", "start")
+    await_subscriptions(2)
+    sender.send("later", durable=True)
+    # The watcher's publications come on the flow that would bring the earlier one to the second subscription.
+    assert watcher.accept(2) == ["earlier", "later"]
+    got = second.accept(1)
+    return sorted(got + (second.accept(1) if got == ["earlier"] else [message.body for message in second.drain()]))
+
+
 @probe("roaming-drops-will", before="lost", after="marker")
 def the_retained_will_of_a_device_that_has_connected_at_another_broker(make):
     first, second = (make(config='[[topic]]\nname = "net"\nsubscriptions = "network"\n', name=name) for name in "AB")
@@ -444,7 +469,7 @@ def test_each_documented_behaviour_has_a_probe():
 
 def is_available(row):
     """Release 0.2 has no OpenWire, no dialect, no queue wildcards, and no network subscriptions."""
-    is_newer = row.startswith(("openwire-", "network-wildcards", "stomp-nack", "roaming-"))
+    is_newer = row.startswith(("openwire-", "network-wildcards", "stomp-nack", "roaming-", "subscription-start"))
     return not (is_newer and "POSTROAD_BEFORE" in os.environ and BEFORE_VERSION == "0.2")
 
 

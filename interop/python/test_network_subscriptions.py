@@ -271,3 +271,14 @@ def test_a_will_behind_a_broken_link_does_not_replace_the_state_of_a_later_conne
     new.drop()
     for broker in (a, b):
         eventually(lambda broker=broker: retained(broker, "net/pump"), payload)
+
+
+def test_a_publication_crosses_with_the_marks_of_thousands_of_subscriptions(make_network):
+    subscription = '[[subscription]]\nname = "s{0}"\ntopic = "net/wide"\nto = "wide"\nselector = "n = {0}"\n'
+    config = '[[topic]]\nname = "net"\nsubscriptions = "network"\n[[queue]]\nname = "wide"\n'
+    pair = make_network(("AB",), config=config + "".join(subscription.format(n) for n in range(4_200)))
+    watcher = pair["B"].connect().receiver("net/wide", capability="topic")
+    eventually(lambda: any(flow["queue"].endswith("/$topics") for flow in pair["A"].api.must("GET", "links", "B")["flows"]), within=60)
+    pair["A"].connect().sender("net/wide", capability="topic").send("once", durable=True, properties={"n": 7})
+    assert watcher.accept(1) == ["once"]
+    assert [pair[name].depth("wide", "queues") for name in "AB"] == [1, 0]

@@ -148,7 +148,9 @@ impl Adapter {
                 self.published(link, (first, last), &outcome, commands);
             }
             Effect::Deliver(delivery) if delivery.conn == self.conn => self.deliver(&delivery, commands),
-            Effect::Transfer(transfer) if transfer.conn == self.conn => self.give(&transfer, commands),
+            Effect::Transfer(mut transfer) if transfer.conn == self.conn => {
+                self.give(&mut transfer, commands)
+            }
             Effect::Settled { conn, link, first, last, outcome, txn } if conn == self.conn => {
                 self.settled(link, (first, last), &outcome, txn);
             }

@@ -208,6 +208,11 @@ behaviours! {
         after: "These messages wait until that broker returns, or an operator runs `link resolve`. So a consumer at another broker \
             takes over only the queues and groups whose earlier messages were consumed.",
     }
+    SubscriptionStart("subscription-start", V0_4, Scope::SharedQueues) {
+        before: "A new network subscription may get publications that this broker accepted before it knew of the subscription, \
+            mixed with later ones.",
+        after: "It gets this broker's publications from the moment this broker knows of it, in order. Leaves are unaffected.",
+    }
     RoamingDropsWill("roaming-drops-will", V0_4, Scope::Listeners(&["mqtt"])) {
         before: "When an MQTT client connects at another broker of the network, the retained will of its old connection is published \
             without being retained. Subscribers can get it after the client's new state.",

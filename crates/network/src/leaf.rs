@@ -172,6 +172,12 @@ impl Leaf {
         self.unconfirmed.contains_key(queue) && self.connected().next().is_some()
     }
 
+    /// Whether the view of a hub was selected for a watch.
+    pub(crate) fn has_answered(&self, hub: BrokerId, watch: &str, incarnation: u64) -> bool {
+        let number = self.unconfirmed.get(watch).copied().unwrap_or(0);
+        self.sources.get(&hub).is_some_and(|it| it.is_current && it.seen >= Version { incarnation, number })
+    }
+
     pub(crate) fn waiting(&self) -> impl Iterator<Item = BrokerId> {
         self.sources.iter().filter(|(_, source)| source.must_ask).map(|(hub, _)| *hub)
     }

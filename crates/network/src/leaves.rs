@@ -106,6 +106,13 @@ impl Network {
         self.leaf.as_ref().is_some_and(|leaf| leaf.is_settled() && !leaf.awaits(&watch_name(key)))
     }
 
+    /// At a leaf: whether this hub has sent them.
+    #[must_use]
+    pub fn has_answered(&self, hub: BrokerId, key: &Key) -> bool {
+        let incarnation = self.wide.entries.version(self.own).incarnation;
+        self.leaf.as_ref().is_some_and(|leaf| leaf.has_answered(hub, &watch_name(key), incarnation))
+    }
+
     /// Whether the table has all that the neighbours had to say when they connected.
     pub fn is_settled(&mut self) -> bool {
         self.refresh();

@@ -884,6 +884,17 @@ pub enum Record {
         /// The time at which it ceased to be a leaf; the greatest value while it is one.
         until: WallMs,
     },
+    /// A network subscription that this broker does not fill begins or ceases to need its publications.
+    SubscriptionSkipped {
+        /// Its id; blank for unknown ones behind a durable filter.
+        id: String,
+        /// The broker that takes the publications for it.
+        home: BrokerId,
+        /// The topic below which it needs them; blank for the root.
+        topic: String,
+        /// False at the end.
+        is_skipped: bool,
+    },
 }
 
 impl Record {
@@ -921,7 +932,8 @@ impl Record {
             | Self::RouteTaken { .. }
             | Self::Forked { .. }
             | Self::GenerationMet { .. }
-            | Self::LeafUntil { .. } => 3,
+            | Self::LeafUntil { .. }
+            | Self::SubscriptionSkipped { .. } => 3,
             _ => 0,
         }
     }

@@ -15,8 +15,12 @@ use std::sync::Arc;
 
 /// The annotation's key.
 const KEY: &str = "x-opt-postroad";
-/// Bytes that the annotations of one message may have. Paths and names are far shorter.
+/// Bytes that a neighbour allows for annotations on top of its largest message. Releases before 0.4 read no more than that.
 pub(crate) const MAX_ANNOTATIONS: usize = 64 * 1024;
+/// Bytes of annotations that this release reads. That is room for the marks of 260,000 subscriptions, which no network table holds.
+pub(super) const MAX_LONG_ANNOTATIONS: usize = 4 * 1024 * 1024;
+/// Ids at the end of a path that an earlier release is sent.
+pub(super) const MAX_SHORT_PATH: usize = 3_000;
 /// Bytes of annotations up to which later messages may refer to them.
 const MAX_KEPT: usize = 1024;
 
@@ -250,12 +254,12 @@ impl Memory {
     /// Reads a delivery-annotations section; an empty one brings nothing along.
     ///
     /// # Errors
-    /// If the annotation has another form, or more bytes than [`MAX_ANNOTATIONS`].
+    /// If the annotation has another form, or more bytes than [`MAX_LONG_ANNOTATIONS`].
     fn read(&mut self, section: &[u8]) -> Result<Carried, DecodeError> {
-        if section.len() > MAX_ANNOTATIONS {
+        if section.len() > MAX_LONG_ANNOTATIONS {
             let kind = DecodeErrorKind::TooLong {
                 expected: "the delivery annotations of a message",
-                limit: MAX_ANNOTATIONS,
+                limit: MAX_LONG_ANNOTATIONS,
                 found: section.len(),
             };
             return Err(Reader::new(section).error(kind));

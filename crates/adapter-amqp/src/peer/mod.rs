@@ -35,7 +35,7 @@ use postroad_model::definition::LinkSettings;
 use postroad_model::id::BrokerId;
 use postroad_model::name::shorten;
 use postroad_model::refusal::{Code, Refusal};
-use postroad_model::transit::Hello;
+use postroad_model::transit::{Hello, LinkRole};
 use std::sync::Arc;
 
 /// The property by which an `open` frame says that a `close` frame with the reason follows (part 2, section 2.7.1).
@@ -69,6 +69,8 @@ pub(crate) struct Peer {
     control: Control,
     /// Whether it reads messages whose annotation is left out.
     reads_short_form: bool,
+    /// Whether it reads annotations above [`MAX_ANNOTATIONS`].
+    reads_long_annotations: bool,
     memory: Memory,
     /// Why the connection ended: the first thing that was noticed.
     reason: Option<String>,
@@ -159,6 +161,7 @@ impl Adapter {
     fn meet(&mut self, open: &Open, hello: Hello, call: Option<Call>, commands: &mut Vec<Command>) {
         if let Some(peer) = &mut self.peer {
             peer.reads_short_form = handshake::reads_short_form(open);
+            peer.reads_long_annotations = hello.role != LinkRole::Unannounced;
         }
         self.amqp.interleave();
         self.stage = Stage::Known;

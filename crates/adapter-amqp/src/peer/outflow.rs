@@ -1,7 +1,7 @@
 //! Flows on which this broker sends: a sending link for each attach, its credit, and what the neighbour says it has.
 
 use super::because;
-use super::carried::{Latest, MAX_ANNOTATIONS};
+use super::carried::{Latest, MAX_ANNOTATIONS, MAX_LONG_ANNOTATIONS, MAX_SHORT_PATH};
 use crate::adapter::Adapter;
 use postroad_amqp::{ApiMisuse, Delivery, LinkId, PeerMisbehaved};
 use postroad_amqp_codec::performative::{Attach, Role, SenderSettleMode};
@@ -150,7 +150,7 @@ impl Adapter {
     }
 
     /// A message for the neighbour.
-    pub(crate) fn give(&mut self, transfer: &Transfer, commands: &mut Vec<Command>) {
+    pub(crate) fn give(&mut self, transfer: &mut Transfer, commands: &mut Vec<Command>) {
         self.outgoing.take(transfer.message.len());
         let Some(peer) = &mut self.peer else { return };
         // The flow has ended, and the engine hears of it.
@@ -159,10 +159,18 @@ impl Adapter {
         if !peer.reads_short_form {
             outflow.latest = Latest::default();
         }
+        let most = if peer.reads_long_annotations {
+            MAX_LONG_ANNOTATIONS
+        } else {
+            // Such a neighbour relays only the end of a path, so the marks that matter most stand there.
+            let path = &mut transfer.carried.path;
+            path.drain(..path.len().saturating_sub(MAX_SHORT_PATH));
+            MAX_ANNOTATIONS
+        };
         self.scratch.clear();
         let tag = outflow.latest.write_front(transfer, &mut self.scratch).write();
         let head = Delivery { tag, ..Delivery::default() };
-        let sent = if self.scratch.len() > MAX_ANNOTATIONS {
+        let sent = if self.scratch.len() > most {
             // The neighbour would end the connection for it.
             Err(ApiMisuse::MessageTooLarge)
         } else {

@@ -21,7 +21,7 @@ use postroad_selector::Selector;
 use std::sync::Arc;
 
 /// Stores that an event's path remembers at most (LOOP-3).
-pub(crate) const PATH_LENGTH: usize = 32;
+const PATH_LENGTH: usize = 32;
 /// Ends the marks of network subscriptions in a path. They do not count as stores, and are never cut off.
 const END_OF_MARKS: StoreUid = StoreUid([0xfa; 16]);
 
@@ -444,9 +444,9 @@ impl State {
         let mut path = before.path;
         let is_addressed = path.is_empty();
         if let Some(store) = self.store(source) {
-            if !self.topics.network.is_empty() && !store.is_queue() {
+            if !store.is_queue() {
                 let topic = before.topic.as_ref().filter(|_| is_hidden).unwrap_or(&store.name);
-                let marks = crate::topic::network::entry::marks_for(self, topic, event);
+                let marks = crate::topic::network::marks::marks_for(self, topic, store, event);
                 let mut marks: Vec<_> = marks.into_iter().filter(|mark| !path.contains(mark)).collect();
                 marks.extend((!marks.is_empty() && !path.contains(&END_OF_MARKS)).then_some(END_OF_MARKS));
                 path.splice(..0, marks);
@@ -464,7 +464,7 @@ impl State {
             origin_store = origin_store.or_else(|| Some(self.topics.abroad.outward_text(&store.name)));
         }
         if path.len() > PATH_LENGTH {
-            let first = path.iter().position(|uid| *uid == END_OF_MARKS).map_or(0, |end| end + 1);
+            let first = path.len() - without_marks(&path).len();
             path.drain(first..first.max(path.len() - PATH_LENGTH));
         }
         Extra {
@@ -488,6 +488,11 @@ impl State {
             change(&mut join.counters);
         }
     }
+}
+
+/// The stores of a path.
+pub(crate) fn without_marks(path: &[StoreUid]) -> &[StoreUid] {
+    &path[path.iter().rposition(|uid| *uid == END_OF_MARKS).map_or(0, |end| end + 1)..]
 }
 
 fn without_destination(transit: Arc<Transit>, is_addressed: bool) -> Arc<Transit> {

@@ -168,6 +168,9 @@ impl Storage {
             Record::SubscriptionKnown { id, text } => {
                 self.state.topics.network.apply_known(&id, text.as_deref());
             }
+            Record::SubscriptionSkipped { id, home, topic, is_skipped } => {
+                self.state.topics.network.skipped.apply(&id, (home, topic), is_skipped);
+            }
             Record::LeafUntil { until } => self.state.topics.network.leaf_until = until,
             Record::RetainedRemoved { topic, stamp } => {
                 self.state.topics.network.retained.apply_removed(&topic, stamp);

@@ -7,6 +7,8 @@ use super::network_topics::{connect, connect_with, queues, sessions};
 use super::rerouting::{restart, stop, texts};
 use super::script::{attempted, stored};
 use super::twins::network_with_leaves;
+use super::virtual_topics::configure;
+use postroad_model::compatibility::Compatibility;
 use postroad_model::definition::{DestinationPattern, LinkSettings};
 use postroad_network::Key;
 use postroad_record::FilterOptions;
@@ -342,6 +344,31 @@ fn any_number_of_subscriptions_that_a_cut_off_leaf_makes_again_have_each_publica
         play(&mut net, "pass 40\nd: publish topic://news/x 2\npass 9");
         assert_many_got(&net, 3, &["1", "2"]);
     }
+}
+
+#[test]
+fn a_leaf_that_makes_a_subscription_again_does_not_act_as_its_second_home() {
+    let mut net = network();
+    ask(&mut net, 3, "consume O topic://news/# durable=other conn=app");
+    ask(&mut net, 0, &format!("consume A {DURABLE}"));
+    play(&mut net, "a: detach A\npass 1");
+    // The hubs do not hear the leaf's question, but it gets their publications.
+    (net.stalled, net.is_mute) = (Some(3), true);
+    play(&mut net, &format!("d: consume D {DURABLE}\npass 6\nd: consume D {DURABLE}"));
+    play(&mut net, "e: publish topic://news/x 1\nd: got O = 1");
+    net.stalled = None;
+    play(&mut net, "pass 20\nd: got D = 1");
+}
+
+#[test]
+fn a_new_subscription_of_a_leaf_gets_the_publications_of_one_hub_while_the_other_hangs() {
+    let mut net = network();
+    configure(&mut net, "ab", |settings| settings.compatibility = Some(Compatibility::V0_4));
+    (net.stalled, net.is_mute) = (Some(0), true);
+    play(&mut net, &format!("d: consume D {DURABLE}\npass 6\nd: consume D {DURABLE}\npass 1"));
+    play(&mut net, "e: publish topic://news/x 1\nb: publish topic://news/x 2");
+    net.stalled = None;
+    play(&mut net, "pass 3\nd: got D = 1 2");
 }
 
 #[test]

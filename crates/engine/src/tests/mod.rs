@@ -23,6 +23,7 @@ mod definitions;
 mod demand;
 mod detours;
 mod distant;
+mod entry_histories;
 mod excerpts;
 mod expiry;
 mod forwarding;

@@ -6,7 +6,7 @@ use crate::channel::named_object::Object;
 use crate::channel::reader::ReaderKey;
 use crate::client::place::Placed;
 use crate::ingest::arrive::Arrival;
-use crate::join::forward::PATH_LENGTH;
+use crate::join::forward::without_marks;
 use crate::link::routing::replay;
 use crate::scheduler::Task;
 use crate::state::State;
@@ -228,9 +228,7 @@ fn put_publication(broker: &mut Broker, topics: &TopicReader, event: &StoredEven
     let placed = queue_to_fill(&mut broker.storage, &topics.to)?;
     let none = Extra::default();
     let Extra { topic, dead, path, is_local, .. } = event.extra.as_deref().unwrap_or(&none);
-    // The marks of all subscriptions may stand in front.
-    let (topic, dead, mut path) =
-        (topic.clone(), dead.clone(), path[path.len().saturating_sub(PATH_LENGTH)..].to_vec());
+    let (topic, dead, mut path) = (topic.clone(), dead.clone(), without_marks(path).to_vec());
     // One of another broker has the flag only so that it goes to no further subscribers.
     let is_local = *is_local && (topics_of_queue(&topics.to).is_none() || replay::passed(event).is_none());
     // A message comes back as a dead letter on a channel, or from a channel of another broker.

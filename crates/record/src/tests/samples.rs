@@ -119,6 +119,7 @@ names! {
     Forked,
     GenerationMet,
     LeafUntil,
+    SubscriptionSkipped,
 }
 
 const STORE: StoreKey = StoreKey(300);
@@ -271,6 +272,7 @@ fn of_level_3() -> [Record; 8] {
         },
         Record::GenerationMet { link: "l".into(), id: PEER, generation },
         Record::LeafUntil { until: 5 },
+        Record::SubscriptionSkipped { id: "i".into(), home: PEER, topic: "t".into(), is_skipped: true },
     ]
 }
 

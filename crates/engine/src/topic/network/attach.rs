@@ -42,6 +42,7 @@ pub(crate) fn draft(broker: &Broker, conn: ConnId, (owner, name): (Owner, String
         options: FilterOptions::default(),
         is_provisional: false,
         is_via_home: false,
+        begins: Vec::new(),
     }
 }
 

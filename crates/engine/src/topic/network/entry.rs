@@ -2,26 +2,26 @@
 //!
 //! An *outsider* has no part in the subscription: it lacks the setting, is of an earlier release, or lies behind a link that stops some
 //! of the topics. Its publications come as ever to the subscription's home, which alone asks for them. Publications of the other brokers
-//! come there too, so these have a mark in front of the stores that they have passed.
+//! come there too, so these have [marks](super::marks).
 //!
 //! A leaf knows a subscription only for a while, so it is an outsider unless it has made it. The two ways have no common order, and no
 //! broker knows when its last publication was consumed. So each keeps its way as long as the subscription lasts, whatever its role is.
 
 use crate::broker::Broker;
 use crate::channel::named_object::{Object, ObjectName};
+use crate::channel::reader::Position;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::topic::network;
 use crate::topic::network::follow::{self, Heard};
+use crate::topic::network::marks::Marks;
 use crate::topic::network::register::{self, Life, Register};
+use crate::topic::network::watch;
 use crate::topic::settings::{self, before_wildcards};
-use postroad_model::id::{BrokerId, ObjectKey, StoreUid, WallMs};
+use postroad_model::id::{BrokerId, EventId, ObjectKey, StoreKey, StoreUid, WallMs};
 use postroad_record::{FilterOptions, Owner, Record, StoredEvent};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-
-/// Marks above which one stands for all subscriptions of clients, where that is possible. Release 0.3 cuts a path to 32 entries.
-const MAX_MARKS: usize = 16;
 
 /// Stores that this broker has started as a leaf, or has ceased to be one.
 pub(crate) fn note_role(storage: &mut Storage, started: WallMs) {
@@ -33,59 +33,37 @@ pub(crate) fn note_role(storage: &mut Storage, started: WallMs) {
     }
 }
 
-/// Whether this broker's publications go through the home of a definition that replaces `before`. A former leaf may have published
-/// to any subscription of its time without knowing it.
-pub(super) fn is_via_home(state: &State, before: Option<&Register>, register: &Register) -> bool {
-    if register.home == BrokerId(state.broker_id) || register.life == Life::Ended {
-        return false;
-    }
+/// A definition that replaces `before`, with this broker's part in it. A former leaf may have published to any subscription of its
+/// time without knowing it.
+pub(super) fn with_part(state: &State, before: Option<&Register>, register: &Register) -> Register {
     let until = state.topics.network.leaf_until;
-    match before.filter(|before| before.life != Life::Ended && before.queue() == register.queue()) {
-        Some(before) => before.is_via_home,
-        None => state.links.is_leaf() || (until != 0 && register.line.max(register.after) <= until),
-    }
+    let was_leaf = state.links.is_leaf() || (until != 0 && register.line.max(register.after) <= until);
+    let before = before.filter(|before| before.life != Life::Ended && before.queue() == register.queue());
+    let (is_via_home, begins) = match (register.life, before) {
+        (Life::Ended, _) => (false, Vec::new()),
+        (Life::Filling, _) => (false, register.begins.clone()),
+        (_, Some(before)) => (before.is_via_home, before.begins.clone()),
+        (_, None) => (was_leaf, unforwarded(state, &state.topics.abroad.inward(&register.filter))),
+    };
+    let is_via_home = is_via_home && register.home != BrokerId(state.broker_id);
+    Register { is_via_home, begins, ..register.clone() }
 }
 
-/// The mark of a subscription. A blank id stands for all subscriptions of clients, where these are too many.
-fn mark(state: &State, topic: &str, id: &str) -> StoreUid {
-    register::hash_of(&["filled", &state.topics.abroad.outward(topic), id])
+/// The channels of a filter, and `$topics`, whose joins have events to forward; each with the id of its next event.
+fn unforwarded(state: &State, filter: &str) -> Vec<(StoreUid, EventId)> {
+    let behind = state.joins.values().filter(|join| state.readers[join.reader].position != Position::Tail);
+    let sources: BTreeSet<StoreKey> = behind.map(|join| join.source).collect();
+    let sources = sources.into_iter().filter_map(|key| state.store(key)).filter(|store| !store.is_queue());
+    let matching = sources.filter(|store| store.is_hidden || postroad_topics::matches(filter, &store.name));
+    matching.map(|store| (store.uid, store.next_id)).collect()
 }
 
-fn entry_broker(event: &StoredEvent) -> Option<BrokerId> {
+pub(super) fn entry_broker(event: &StoredEvent) -> Option<BrokerId> {
     event.extra.as_ref()?.transit.as_ref()?.path.first().copied()
 }
 
-/// The marks for a publication that leaves its entry broker.
-pub(crate) fn marks_for(state: &State, topic: &str, event: &StoredEvent) -> Vec<StoreUid> {
-    if entry_broker(event).is_some() && event.destination().is_none() {
-        return Vec::new();
-    }
-    let mut readers = Vec::new();
-    state.fanout.filters.matches(topic, &mut readers);
-    let objects = readers.iter().filter_map(|key| state.objects.get(&state.readers[*key].who.object()?));
-    let objects: Vec<&Object> = objects.map(AsRef::as_ref).collect();
-    let fillings: BTreeSet<String> = objects.iter().filter_map(|object| filling_id(state, object)).collect();
-    let of_clients =
-        objects.iter().filter_map(|object| Some((*object, network::register_of(state, object)?)));
-    let of_clients: Vec<(&Object, &Register)> = of_clients.collect();
-    // A home applies the blank mark to the subscriptions that it sees this broker take part in. It may not see a leaf.
-    let is_blank = fillings.len() + of_clients.len() > MAX_MARKS
-        && !of_clients.is_empty()
-        && !state.links.is_leaf()
-        && of_clients.iter().all(|(_, register)| !register.is_via_home);
-    let mut ids: Vec<&str> = fillings.iter().map(String::as_str).collect();
-    if is_blank {
-        ids.push("");
-    } else {
-        let settled =
-            of_clients.iter().filter(|(object, it)| !it.is_via_home || is_own(state, object, event));
-        ids.extend(settled.filter_map(|(object, _)| client_id(object)));
-    }
-    ids.into_iter().map(|id| mark(state, topic, id)).collect()
-}
-
 /// Whether a subscription with no-local leaves out a publication, because it is the subscriber's own.
-fn is_own(state: &State, object: &Object, event: &StoredEvent) -> bool {
+pub(super) fn is_own(state: &State, object: &Object, event: &StoredEvent) -> bool {
     let publisher = event.extra.as_ref().and_then(|extra| extra.client_id());
     publisher.is_some() && publisher == state.readers[object.reader].no_local.as_deref()
 }
@@ -96,10 +74,10 @@ pub(crate) fn leaves_out(state: &State, object: &Object, event: &StoredEvent) ->
     let Some((extra, topic)) = extra.and_then(|extra| Some((extra, extra.topic.as_deref()?))) else {
         return false;
     };
-    let has_mark = |id: &str| extra.path.contains(&mark(state, topic, id));
+    let marks = Marks { name: &state.topics.abroad.outward(topic), path: &extra.path };
     let Some(register) = network::register_of(state, object) else {
         let id = entry_broker(event).and_then(|_| filling_id(state, object));
-        return id.is_some_and(|id| has_mark(&id) || state.topics.network.yielded.contains(id.as_str()));
+        return id.is_some_and(|id| marks.has(&id) || state.topics.network.yielded.contains(id.as_str()));
     };
     // MQTT keeps nothing of QoS 0 for a client that is away. Routes to other brokers count as consumers.
     let is_away = || network::queue_of(state, object).is_none_or(|it| state.stores[it].consumers.is_empty());
@@ -111,9 +89,14 @@ pub(crate) fn leaves_out(state: &State, object: &Object, event: &StoredEvent) ->
         return true;
     }
     entry_broker(event).zip(client_id(object)).is_some_and(|(entry, id)| {
-        register.home != BrokerId(state.broker_id)
-            || has_mark(id)
-            || (has_mark("") && !is_outsider(state, entry, id))
+        if register.home != BrokerId(state.broker_id) {
+            return true;
+        }
+        // Only this leaf knows a provisional definition, so the mark for all subscriptions does not mean it.
+        if register.is_provisional {
+            return marks.has(id) || watch::may_have_other_home(state, register, extra);
+        }
+        marks.is_settled(id, register.home, || !is_outsider(state, entry, id))
     })
 }
 
@@ -126,7 +109,7 @@ fn is_consumed_beyond_leaf(state: &State, object: &Object) -> bool {
 }
 
 /// The id of a client's subscription of the network.
-fn client_id(object: &Object) -> Option<&str> {
+pub(super) fn client_id(object: &Object) -> Option<&str> {
     register::id_in(&object.settings.topics.as_ref()?.to)
 }
 
@@ -148,7 +131,7 @@ fn filling_name(state: &State, object: &Object) -> Option<String> {
     (is_plain && !topics.to.is_empty()).then(name)
 }
 
-fn filling_id(state: &State, object: &Object) -> Option<String> {
+pub(super) fn filling_id(state: &State, object: &Object) -> Option<String> {
     let id = register::id_of(&Owner::Native, &filling_name(state, object)?);
     state.topics.network.registers.contains_key(id.as_str()).then_some(id)
 }
@@ -178,6 +161,7 @@ pub(super) fn review_fillings(broker: &mut Broker) {
             options: FilterOptions::default(),
             is_provisional: false,
             is_via_home: false,
+            begins: vec![(state.stores[object.store].uid, object.begin)],
         };
         network::is_of_network(state, before_wildcards(filter)).then(|| (register.id(), register))
     };

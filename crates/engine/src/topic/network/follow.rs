@@ -8,7 +8,7 @@ use crate::session::{self, SessionManager};
 use crate::state::State;
 use crate::store::event_log::Hold;
 use crate::topic::network::register::{self, Life, Register};
-use crate::topic::network::{self, attach, entry, late, retained, watch};
+use crate::topic::network::{self, attach, entry, late, retained, skipped, watch};
 use crate::topic::settings::before_wildcards;
 use crate::topic::{deliver, kept, settings};
 use postroad_model::definition::SUBSCRIPTION_QUEUE;
@@ -17,6 +17,8 @@ use postroad_model::refusal::{Code, Refusal};
 use postroad_network::{Value, Wanted};
 use postroad_record::{Extra, MadeBy, Record, StoreDefinition};
 use postroad_selector::Selector;
+use postroad_topics::ANY;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// Subscriptions that one turn reviews, and messages that it takes out of a queue that is left over.
@@ -24,14 +26,18 @@ const AT_ONCE: usize = 256;
 /// Ended subscriptions that are remembered for brokers that are away.
 const MAX_ENDED: usize = 1_000;
 /// Milliseconds for which all brokers must be there without a need for a subscription. One that has just started may not have said all.
-const DOUBT_MS: u64 = 10_000;
+pub(super) const DOUBT_MS: u64 = 10_000;
 
 /// The words of other brokers about a subscription.
 #[derive(Default)]
 pub(super) struct Heard {
     /// The definitions of those that share it with this broker, by the filters and rights of the links.
     pub(super) registers: Vec<Register>,
-    /// One of those has a consumer.
+    /// The definitions of those that do not.
+    unshared: Vec<Register>,
+    /// The brokers whose definitions a link withholds.
+    withheld: Vec<BrokerId>,
+    /// A broker of `registers` has a consumer.
     pub(super) is_consumed: bool,
     /// Any broker has a consumer or a session for it.
     is_needed: bool,
@@ -49,7 +55,10 @@ pub(super) fn hear(state: &mut State, id: &str) -> Heard {
     for (broker, wanted) in entries {
         heard.is_needed |= wanted.consumers > 0 || wanted.durable;
         let said = wanted.payload().and_then(|text| serde_json::from_str::<Register>(text).ok());
-        let Some(said) = said.filter(|said| said.id() == id) else { continue };
+        let Some(said) = said.filter(|said| said.id() == id) else {
+            heard.withheld.push(broker);
+            continue;
+        };
         let mut shares = |queue: String| {
             let circle = circles.entry(queue).or_insert_with_key(|queue| owner::circle_of(state, queue));
             circle.contains(&broker)
@@ -58,6 +67,8 @@ pub(super) fn hear(state: &mut State, id: &str) -> Heard {
         if shares(said.queue()) && held.clone().is_none_or(shares) {
             heard.is_consumed |= wanted.consumers > 0;
             heard.registers.push(said);
+        } else {
+            heard.unshared.push(said);
         }
     }
     heard
@@ -68,7 +79,8 @@ pub(crate) fn review_all_soon(state: &mut State) {
     let queues = kept::queues_behind(state, SUBSCRIPTION_QUEUE);
     let of_queues = queues.iter().filter_map(|(name, _)| Some(Arc::from(name.split_once('.')?.0)));
     let shared = &mut state.topics.network;
-    shared.due.extend(shared.registers.keys().chain(&shared.told).cloned().chain(of_queues));
+    let known = shared.registers.keys().chain(&shared.told).chain(shared.skipped.ids());
+    shared.due.extend(known.cloned().chain(of_queues));
     session::takeover::review_all_soon(state);
 }
 
@@ -80,6 +92,9 @@ pub(crate) fn review_due(broker: &mut Broker, is_tick: bool) -> bool {
         retained::tell_setting(&mut broker.storage.state);
         review_all_soon(&mut broker.storage.state);
     }
+    if skipped::follow_rosters(&mut broker.storage, is_tick) {
+        review_all_soon(&mut broker.storage.state);
+    }
     let more =
         retained::exchange(broker) | late::publish_due(broker) | SessionManager::new(broker).review_claims();
     if is_tick {
@@ -89,6 +104,7 @@ pub(crate) fn review_due(broker: &mut Broker, is_tick: bool) -> bool {
     }
     for _ in 0..AT_ONCE {
         let Some(id) = broker.storage.state.topics.network.due.pop_first() else {
+            skipped::end_review(&mut broker.storage.state);
             return watch::note_answers(&mut broker.storage.state) || more;
         };
         review(broker, &id);
@@ -126,9 +142,28 @@ pub(super) fn review(broker: &mut Broker, id: &Arc<str>) -> Heard {
         }
         remove_leftovers(broker, id, &heard);
     }
+    let needs = skipped_needs(&broker.storage.state, id, &heard);
+    skipped::set(&mut broker.storage, id, &needs);
     watch::follow_subscription(&mut broker.storage.state, id);
     tell(&mut broker.storage.state, id);
     heard
+}
+
+/// The needs of the definitions of others that this broker does not fill.
+fn skipped_needs(state: &State, id: &str, heard: &Heard) -> BTreeSet<skipped::Need> {
+    if !skipped::is_tracking(state) {
+        return BTreeSet::new();
+    }
+    let held = state.topics.network.registers.get(id);
+    let filled = held.filter(|held| held.life != Life::Ended).map(Register::queue);
+    let latest = heard.registers.iter().max().filter(|latest| Some(*latest) > held);
+    let live = latest
+        .into_iter()
+        .chain(&heard.unshared)
+        .filter(|it| !matches!(it.life, Life::Ended | Life::Filling));
+    let others = live.filter(|it| Some(it.queue()) != filled).map(|it| skipped::need(it.home, &it.filter));
+    // Any holder of a withheld definition stands in for its home.
+    others.chain(heard.withheld.iter().min().map(|broker| skipped::need(*broker, ANY))).collect()
 }
 
 /// Whether this broker takes part in a definition of another one.
@@ -183,9 +218,8 @@ fn confirm(state: &mut State, id: &str, register: &mut Register, heard: &Heard) 
         return watch::await_answer(state, id);
     }
     register.is_provisional = false;
-    let earlier =
-        heard.registers.iter().max().filter(|it| it.life != Life::Ended && it.filter == register.filter);
-    register.home = earlier.map_or(register.home, |earlier| earlier.home);
+    register.home =
+        heard.registers.iter().max().filter(|it| register.continues(it)).map_or(register.home, |it| it.home);
 }
 
 /// Whether a subscription that ends by itself has neither consumers nor sessions.
@@ -239,7 +273,7 @@ fn tell(state: &mut State, id: &str) {
     let value = register.map(|register| {
         let is_live = register.life != Life::Ended;
         let is_consumed = is_live && consumers(state, register) > 0;
-        let told = Register { is_via_home: false, ..register.clone() };
+        let told = Register { is_via_home: false, begins: Vec::new(), ..register.clone() };
         let mut wanted = Wanted::with_payload(u32::from(is_consumed), &told.text());
         wanted.durable = register.life == Life::Sessions && session::network::is_kept(state, register);
         Value::Wanted(register.client().into_iter().fold(wanted, Wanted::with_client))
@@ -252,10 +286,8 @@ fn tell(state: &mut State, id: &str) {
 /// Stores a definition, or forgets a subscription. Its object and its queue follow.
 pub(super) fn set(broker: &mut Broker, id: &str, register: Option<&Register>) {
     let before = broker.storage.state.topics.network.registers.get(id).cloned();
-    let register = register.map(|register| Register {
-        is_via_home: entry::is_via_home(&broker.storage.state, before.as_ref(), register),
-        ..register.clone()
-    });
+    let register =
+        register.map(|register| entry::with_part(&broker.storage.state, before.as_ref(), register));
     let register = register.as_ref();
     if before.as_ref() != register {
         let text = register.map(Register::text);

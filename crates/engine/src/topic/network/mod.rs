@@ -7,6 +7,8 @@
 //! - `attach`: clients make, find and end subscriptions;
 //! - `follow`: a broker takes over the definitions of others, and removes the queues that are left over;
 //! - `entry`: which broker puts a publication into the queue;
+//! - `marks`: how that broker tells the others;
+//! - `skipped`: the subscriptions that this broker knows of and does not fill;
 //! - `retained`: neighbours exchange their retained publications;
 //! - `late`: subscribers get the retained publications that they missed during a cut;
 //! - `watch`: a leaf takes part only in the subscriptions and sessions of its own clients.
@@ -15,8 +17,10 @@ pub(crate) mod attach;
 pub(crate) mod entry;
 pub(crate) mod follow;
 pub(crate) mod late;
+pub(crate) mod marks;
 pub(crate) mod register;
 pub(crate) mod retained;
+mod skipped;
 pub(crate) mod watch;
 
 use crate::channel::named_object::Object;
@@ -52,6 +56,8 @@ pub(crate) struct Shared {
     are_definitions_due: bool,
     pub(crate) retained: retained::Exchange,
     late: late::Late,
+    pub(crate) skipped: skipped::Skipped,
+    recent_marks: marks::Recent,
     watches: watch::Watches,
     /// Subscriptions from before the setting of which the log has told.
     earlier: usize,
@@ -84,6 +90,7 @@ impl Shared {
         if self.leaf_until != 0 {
             visit(Record::LeafUntil { until: self.leaf_until });
         }
+        self.skipped.visit(visit);
         self.retained.visit(visit);
     }
 

@@ -5,7 +5,7 @@ use crate::channel::fill::backlog_settings;
 use crate::state::State;
 use postroad_engine_api::NETWORK_OBJECT;
 use postroad_model::definition::SUBSCRIPTION_QUEUE;
-use postroad_model::id::{BrokerId, Origin, StoreUid, WallMs};
+use postroad_model::id::{BrokerId, EventId, Origin, StoreUid, WallMs};
 use postroad_model::name::{MAX_NAME_BYTES, shorten};
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::settings::{NamedObjectSettings, ObjectType, QueueSettings, TopicReader};
@@ -57,6 +57,10 @@ pub(crate) struct Register {
     /// This broker does not fill the queue, because its publications go through the home. It stores that, and tells nobody.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_via_home: bool,
+    /// The channels whose joins were behind when this broker began to fill the queue, each with its next event then. That is not
+    /// told either.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) begins: Vec<(StoreUid, EventId)>,
 }
 
 /// A hash that is the same in every version.
@@ -120,6 +124,11 @@ impl Register {
         let definition = hash_of(&[&self.filter, self.selector.as_deref().unwrap_or_default(), sharing]);
         let definition = u128::from_be_bytes(definition.0) % u128::from(u64::MAX);
         format!("{SUBSCRIPTION_QUEUE}{}.{definition:016x}.{}/{}", self.id(), self.after, self.filter)
+    }
+
+    /// Whether a leaf's provisional definition goes on with another broker's, and so takes its home.
+    pub(super) fn continues(&self, earlier: &Self) -> bool {
+        earlier.life != Life::Ended && earlier.filter == self.filter
     }
 
     /// Whether it belongs to one MQTT session.

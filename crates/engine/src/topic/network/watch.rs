@@ -6,6 +6,7 @@
 use crate::broker::Broker;
 use crate::command::{Command, ConnId};
 use crate::engine::Engine;
+use crate::link::routing::demand;
 use crate::scheduler::{Now, Task};
 use crate::session::{self, SessionRequest};
 use crate::state::State;
@@ -16,7 +17,7 @@ use postroad_model::definition::SUBSCRIPTION_QUEUE;
 use postroad_model::id::{BrokerId, StoreKey};
 use postroad_model::name::MAX_NAME_BYTES;
 use postroad_network::Key;
-use postroad_record::Owner;
+use postroad_record::{Extra, Owner};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Milliseconds for which a command waits for a hub that does not answer.
@@ -147,6 +148,20 @@ pub(super) fn has_heard(state: &State, id: &str, register: Option<&Register>) ->
     let Some(network) = state.links.network.as_ref().filter(|network| network.is_leaf()) else { return true };
     let mut keys = register.and_then(session_of).into_iter().chain([register::key_for(id)]);
     keys.any(|key| state.topics.network.watches.needed_at.contains_key(&key) && network.has_entries(&key))
+}
+
+/// Whether a provisional definition may have another home, as far as the hub that has brought a publication has said.
+pub(super) fn may_have_other_home(state: &State, register: &Register, publication: &Extra) -> bool {
+    let Some((network, hub)) = state.links.network.as_ref().zip(demand::came_from(Some(publication))) else {
+        return false;
+    };
+    let key = register::key_for(&register.id());
+    let holders = network.wanting(&key);
+    let others = holders.iter().filter_map(|it| serde_json::from_str::<Register>(it.wanted.payload()?).ok());
+    let mut keys = session_of(register).into_iter().chain([key.clone()]);
+    !keys.any(|key| {
+        state.topics.network.watches.needed_at.contains_key(&key) && network.has_answered(hub, &key)
+    }) || others.max().is_some_and(|other| register.continues(&other))
 }
 
 /// Has a subscription reviewed as soon as the hubs have answered.

@@ -1,0 +1,226 @@
+//! Histories in which network subscriptions begin, and brokers join them, while publications are under way (NS-1, NS-5, NS-7).
+//!
+//! A subscription gets no publication twice, and each one whose entry broker knew of it. That holds for any number of subscriptions.
+
+use super::histories::config;
+use super::meaning::play;
+use super::network::Network;
+use super::rerouting::{restart, stop, texts};
+use super::script::attempted;
+use super::twins::network_with_leaves;
+use super::virtual_topics::configure;
+use crate::effect::Effect;
+use crate::link::routing::gossip::talk;
+use postroad_model::compatibility::Compatibility;
+use postroad_testkit::proves;
+use proptest::prelude::*;
+
+const BROKERS: usize = 3;
+/// The broker that may lack the setting for all but one topic at first. It only publishes.
+const NARROW: usize = 2;
+
+#[derive(Clone, Copy, Debug)]
+enum Deed {
+    Subscribe(usize),
+    Publish(usize),
+    /// Frames cross some links.
+    Step(usize),
+    /// The messages of a broker wait behind a backlog, or those of none.
+    Stall(Option<usize>),
+    /// A broker is cut off, and the one before it is back.
+    Cut(usize),
+    /// The narrow broker restarts.
+    Restart,
+    /// It has the setting for one topic again.
+    Narrow,
+    /// The narrow broker gets the setting for all topics.
+    Widen,
+    /// So much time passes that unreachable brokers are forgotten.
+    Wait,
+    Heal,
+}
+
+fn deed() -> impl Strategy<Value = Deed> {
+    prop_oneof![
+        4 => (0..NARROW).prop_map(Deed::Subscribe),
+        8 => prop_oneof![0..BROKERS, Just(NARROW)].prop_map(Deed::Publish),
+        6 => (1..4_usize).prop_map(Deed::Step),
+        2 => prop::option::of(0..BROKERS).prop_map(Deed::Stall),
+        2 => (0..BROKERS).prop_map(Deed::Cut),
+        1 => Just(Deed::Restart),
+        1 => Just(Deed::Widen),
+        1 => Just(Deed::Narrow),
+        1 => Just(Deed::Wait),
+        2 => Just(Deed::Heal),
+    ]
+}
+
+struct Subscription {
+    site: usize,
+    /// The number of the first publication after all brokers have heard of it.
+    known_from: Option<usize>,
+}
+
+struct World {
+    net: Network,
+    is_narrow: bool,
+    subscriptions: Vec<Subscription>,
+    /// The entry broker of each publication.
+    sent: Vec<usize>,
+}
+
+impl World {
+    /// A line of brokers with `others` subscriptions that all of them fill.
+    fn new(others: usize, is_narrow: bool, compatibility: Compatibility) -> Self {
+        let mut net = network_with_leaves(&vec![(0, None, 9), (1, None, 9)], 0);
+        configure(&mut net, "abc", |settings| settings.compatibility = Some(compatibility));
+        let object = if is_narrow { "own topic_string=news/x" } else { "news" };
+        play(&mut net, "ab: topic news subscriptions=network");
+        play(&mut net, &format!("c: topic {object} subscriptions=network\npass 2"));
+        for n in 0..others {
+            play(&mut net, &format!("b: consume O{n} topic://news/x durable=o{n} conn=app"));
+        }
+        play(&mut net, "pass 2");
+        Self { net, is_narrow, subscriptions: Vec::new(), sent: Vec::new() }
+    }
+
+    fn perform(&mut self, site: usize, line: &str) {
+        attempted(&mut self.net.brokers[site], line).unwrap();
+    }
+
+    fn act(&mut self, deed: Deed) {
+        match deed {
+            Deed::Subscribe(site) => {
+                let n = self.subscriptions.len();
+                self.perform(site, &format!("consume S{n} topic://news/# durable=s{n} conn=app"));
+                self.subscriptions.push(Subscription { site, known_from: None });
+            }
+            Deed::Publish(site) => {
+                self.perform(site, &format!("publish topic://news/x {}", self.sent.len()));
+                self.sent.push(site);
+            }
+            Deed::Step(steps) => (0..steps).for_each(|_| _ = self.net.step_all()),
+            Deed::Stall(site) => self.net.stalled = site,
+            Deed::Cut(site) => {
+                stop(&mut self.net, site);
+                play(&mut self.net, "pass 2");
+            }
+            Deed::Restart => restart(&mut self.net, NARROW),
+            Deed::Widen => self.perform(NARROW, "topic news subscriptions=network"),
+            Deed::Narrow if self.is_narrow => self.perform(NARROW, "topic news subscriptions=broker"),
+            Deed::Narrow => {}
+            Deed::Wait => play(&mut self.net, "pass 70"),
+            Deed::Heal => {
+                (self.net.down, self.net.stalled) = (None, None);
+                play(&mut self.net, "pass 15");
+                let next = self.sent.len();
+                self.subscriptions.iter_mut().for_each(|it| _ = it.known_from.get_or_insert(next));
+            }
+        }
+    }
+
+    /// With `is_gapless`, a subscription gets the publications of each broker in order, and all after its first one.
+    fn check(mut self, deeds: &[Deed], is_gapless: bool) -> Result<(), TestCaseError> {
+        deeds.iter().chain(&[Deed::Heal, Deed::Heal]).for_each(|deed| self.act(*deed));
+        for (n, Subscription { site, known_from }) in self.subscriptions.iter().enumerate() {
+            let got = texts(&self.net, *site, &format!("S{n}"));
+            let got: Vec<usize> = got.iter().map(|text| text.parse().unwrap()).collect();
+            for number in 0..self.sent.len() {
+                let copies = got.iter().filter(|it| **it == number).count();
+                let least = usize::from(*known_from <= Some(number));
+                prop_assert!((least..=1).contains(&copies), "S{n} has {copies} of {number}: {got:?}");
+            }
+            for entry in (0..BROKERS).filter(|_| is_gapless) {
+                let of_entry = |number: &usize| self.sent[*number] == entry;
+                let sent: Vec<usize> = (0..self.sent.len()).filter(of_entry).collect();
+                let got: Vec<usize> = got.iter().copied().filter(of_entry).collect();
+                prop_assert!(sent.ends_with(&got), "S{n} has {got:?} of {sent:?}");
+            }
+        }
+        Ok(())
+    }
+}
+
+fn others() -> impl Strategy<Value = usize> {
+    prop::sample::select(vec![1, 15, 18])
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { max_shrink_iters: 200, ..config(4) })]
+
+    #[test]
+    fn a_broker_that_joins_subscriptions_loses_and_repeats_nothing(others in others(), deeds in prop::collection::vec(deed(), 5..30)) {
+        let deeds = [&[Deed::Subscribe(0), Deed::Heal], &deeds[..]].concat();
+        World::new(others, true, Compatibility::V0_3).check(&deeds, false)?;
+    }
+
+    #[test]
+    fn a_new_subscription_begins_without_a_gap_and_in_order(others in others(), deeds in prop::collection::vec(deed(), 5..30)) {
+        World::new(others, false, Compatibility::V0_4).check(&deeds, true)?;
+    }
+}
+
+#[test]
+fn a_publication_is_not_lost_when_its_broker_joins_the_subscription_or_is_forgotten() {
+    use Deed::{Cut, Heal, Narrow, Publish, Restart, Stall, Step, Subscribe, Wait, Widen};
+    let histories: [&[Deed]; 5] = [
+        &[Widen, Heal, Narrow, Subscribe(0), Heal, Cut(0), Wait, Restart, Wait, Publish(NARROW)],
+        &[Stall(Some(NARROW)), Publish(NARROW), Widen, Step(9)],
+        &[Cut(NARROW), Widen, Wait, Publish(NARROW)],
+        &[Cut(0), Publish(NARROW), Step(9), Cut(0), Stall(Some(1)), Cut(NARROW), Wait],
+        &[Cut(NARROW), Restart, Publish(NARROW), Stall(Some(1)), Cut(0), Cut(NARROW), Wait],
+    ];
+    for deeds in histories {
+        let deeds = [&[Subscribe(0), Heal], deeds].concat();
+        let result = World::new(18, true, Compatibility::V0_3).check(&deeds, false);
+        assert!(result.is_ok(), "{deeds:?}: {result:?}");
+    }
+    proves("NS-5");
+}
+
+#[test]
+fn a_publication_is_not_lost_when_its_broker_joins_the_subscription_before_it_has_left() {
+    for crashes in [false, true] {
+        let mut world = World::new(1, true, Compatibility::V0_3);
+        [Deed::Subscribe(0), Deed::Heal].into_iter().for_each(|deed| world.act(deed));
+        world.net.brokers[NARROW].runs_tasks = false;
+        [Deed::Widen, Deed::Publish(NARROW)].into_iter().for_each(|deed| world.act(deed));
+        if crashes {
+            // It joins the subscription, and forwards nothing.
+            let broker = &mut world.net.brokers[NARROW];
+            talk(&mut broker.engine);
+            broker.engine.storage().work.commit();
+            broker.run();
+            [Deed::Restart, Deed::Publish(NARROW)].into_iter().for_each(|deed| world.act(deed));
+        }
+        world.net.brokers[NARROW].runs_tasks = true;
+        world.check(&[], !crashes).unwrap();
+    }
+}
+
+#[test]
+fn a_subscription_that_a_broker_does_not_fill_costs_one_mark_however_many_it_fills() {
+    let mut world = World::new(40, true, Compatibility::V0_3);
+    [Deed::Subscribe(0), Deed::Heal, Deed::Stall(Some(NARROW)), Deed::Publish(NARROW), Deed::Step(3)]
+        .into_iter()
+        .for_each(|deed| world.act(deed));
+    let paths = world.net.held.iter().filter_map(|(_, effect)| match effect {
+        Effect::Transfer(transfer) => Some(transfer.carried.path.len()),
+        _ => None,
+    });
+    // Three marks, their end, and the store.
+    assert_eq!(paths.max(), Some(5));
+    world.check(&[], true).unwrap();
+}
+
+#[test]
+fn publications_from_before_a_subscription_do_not_follow_later_ones() {
+    use Deed::{Publish, Stall, Step, Subscribe};
+    for others in [1, 15, 18] {
+        let deeds = [Stall(Some(NARROW)), Publish(NARROW), Subscribe(1), Step(9), Publish(NARROW), Step(9)];
+        let mut world = World::new(others, false, Compatibility::V0_4);
+        deeds.into_iter().chain([Deed::Heal]).for_each(|deed| world.act(deed));
+        assert_eq!(texts(&world.net, 1, "S0"), ["1"], "{others}");
+    }
+    proves("NS-1");
+}
