@@ -61,6 +61,8 @@ pub(super) struct Survey {
     missed: Vec<Missed>,
     /// Whether messages that must keep their order lie at several brokers.
     is_spread: bool,
+    /// A broker that has messages, but did not show them.
+    unread: Option<String>,
 }
 
 fn path_of(queue: &str) -> Path {
@@ -164,6 +166,7 @@ impl Survey {
                 Ok(upstream) => known.push((holder, upstream)),
                 Err(failure) if holder.is_here => return Err(failure),
                 Err(failure) => {
+                    survey.unread = Some(holder.broker.clone());
                     survey.missed.push(Missed { broker: holder.broker, reason: failure.what().to_owned() });
                 }
             }
@@ -308,6 +311,11 @@ pub(super) fn move_to(api: &Api, queue: &str, to: &str, which: &PurgeArgs) -> Ou
         }
     }
     let survey = Survey::in_order(api, queue)?;
+    if let Some(broker) = &survey.unread {
+        let text =
+            format!("nothing was moved, because the order of the messages at {} can't be read", cell(broker));
+        return Err(Failure::failed(text).with_advice("try again, or move at each broker with --at"));
+    }
     if survey.is_spread {
         // They would travel to the destination side by side.
         let text = format!(
