@@ -149,7 +149,7 @@ impl Adapter {
             }
             Effect::Deliver(delivery) if delivery.conn == self.conn => self.deliver(&delivery, commands),
             Effect::Transfer(mut transfer) if transfer.conn == self.conn => {
-                self.give(&mut transfer, commands)
+                self.give(&mut transfer, commands);
             }
             Effect::Settled { conn, link, first, last, outcome, txn } if conn == self.conn => {
                 self.settled(link, (first, last), &outcome, txn);

@@ -255,7 +255,7 @@ pub(super) fn samples() -> Vec<Record> {
     records
 }
 
-fn of_level_3() -> [Record; 8] {
+fn of_level_3() -> [Record; 9] {
     let generation = postroad_model::transit::Generation { number: 9, proof: "p".into() };
     let events = crate::Replicated { below: 7, uncommitted: vec![(7, 5)] };
     let stores = vec![crate::ForkedStore { uid: UID, events, scheduled: crate::Replicated::default() }];
