@@ -1,7 +1,7 @@
 //! Replaying a journal that has holes. Records may refer to things whose own records are lost, and the end of a thing may be lost.
 //! Each record is fitted to the state before it is applied, and what does not fit is written down.
 
-use crate::channel::fanout::{RETAINED, TOPICS};
+use crate::channel::fanout::{RETAINED, TOPICS, topic_log_settings};
 use crate::engine::Engine;
 use crate::state::State;
 use crate::store::Store;
@@ -250,11 +250,30 @@ impl Mending {
             _ => return false,
         };
         before.into_iter().for_each(|record| self.apply(record));
+        if matches!(record, Record::ObjectCreated { settings, .. } if settings.topics.is_some()) {
+            self.need_topic_log(channel);
+        }
         let fits = self.has_channel(channel);
         if !fits {
             self.lost.insert(what);
         }
         fits
+    }
+
+    /// Makes `$topics` if its record is lost. On a stand-in, a returning subscriber would replace its subscription and the backlog.
+    fn need_topic_log(&mut self, store: StoreKey) {
+        if self.engine.state().fanout.log.is_none() {
+            let (uid, definition) =
+                (self.engine.storage().work.new_uid(), StoreDefinition::Channel(topic_log_settings()));
+            let created = Record::StoreCreated {
+                store,
+                uid,
+                name: TOPICS.to_owned(),
+                definition,
+                made_by: MadeBy::Broker,
+            };
+            self.earlier.entry(store).or_insert(created);
+        }
     }
 
     fn has_channel(&mut self, key: StoreKey) -> bool {

@@ -79,19 +79,23 @@ impl Fanout {
     }
 }
 
+/// The settings of the channel [`TOPICS`].
+pub(crate) fn topic_log_settings() -> ChannelSettings {
+    ChannelSettings {
+        store_type: StoreType::Mixed,
+        retention: Retention::Interest,
+        first_event_id: FIRST_ID,
+        // Publications from a neighbour go on to others that want them, but never back.
+        relay: true,
+        relay_max_hops: u8::MAX,
+        ..ChannelSettings::default()
+    }
+}
+
 impl Storage {
     /// The channel through which goes what filters match, made if it is not there.
     pub(crate) fn topic_log(&mut self) -> StoreKey {
-        let settings = ChannelSettings {
-            store_type: StoreType::Mixed,
-            retention: Retention::Interest,
-            first_event_id: FIRST_ID,
-            // Publications from a neighbour go on to others that want them, but never back.
-            relay: true,
-            relay_max_hops: u8::MAX,
-            ..ChannelSettings::default()
-        };
-        self.state.fanout.log.unwrap_or_else(|| self.make_hidden(TOPICS, settings))
+        self.state.fanout.log.unwrap_or_else(|| self.make_hidden(TOPICS, topic_log_settings()))
     }
 
     /// The same for somebody who uses a topic. A full disk keeps no subscriber from its backlog.
