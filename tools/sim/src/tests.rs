@@ -178,6 +178,16 @@ fn no_confirmed_message_ends_in_silence_whatever_operators_do() {
     assert!(confirmed > 40, "only {confirmed} messages were confirmed");
 }
 
+/// The damage takes the record that made `$topics`.
+#[test]
+fn a_salvaged_subscription_keeps_its_backlog_when_its_subscriber_returns() {
+    if let Some((violation, trace)) =
+        network::run_operators(&Plan { seed: 23, operations: 100, ..PLAN }).violation
+    {
+        panic!("{violation}\n{}", trace.join("\n"));
+    }
+}
+
 /// The ledger notices this sabotage.
 #[track_caller]
 fn the_ledger_finds(sabotage: Sabotage, seed: u64) {
@@ -296,6 +306,16 @@ fn listeners_get_what_they_may_have_and_nothing_else() {
         delivered += outcome.tally.delivered;
     }
     assert!(delivered > 500, "only {delivered} messages were delivered");
+}
+
+/// The crash leaves a publication in `$topics`, so the subscriptions read it again after the start.
+#[test]
+fn a_withheld_publication_is_not_delivered_after_a_crash() {
+    for seed in [120, 161] {
+        if let Some((violation, trace)) = topics::run(&Plan { seed, operations: 2_000, ..PLAN }).violation {
+            panic!("seed {seed}: {violation}\n{}", trace.join("\n"));
+        }
+    }
 }
 
 #[test]

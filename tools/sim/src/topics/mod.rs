@@ -193,6 +193,8 @@ impl Hall {
             self.node.start(&mut self.random, self.now.wall)?;
             let people = USERS.map(|(user, group)| (user.to_owned(), vec![group.to_owned()]));
             self.node.push(Input::Admin(Box::new(Request::SetUsers(Some(people.into())))));
+            // As in the server, no task runs before that.
+            self.turn(1, 0)?;
         }
         Ok(())
     }
