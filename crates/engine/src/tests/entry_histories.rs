@@ -35,7 +35,7 @@ enum Deed {
     Narrow,
     /// The narrow broker gets the setting for all topics.
     Widen,
-    /// So much time passes that unreachable brokers are forgotten.
+    /// A pause after which unreachable brokers are forgotten.
     Wait,
     Heal,
 }
