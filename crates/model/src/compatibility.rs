@@ -211,7 +211,8 @@ behaviours! {
     SubscriptionStart("subscription-start", V0_4, Scope::SharedQueues) {
         before: "A new network subscription may get publications that this broker accepted before it knew of the subscription, \
             mixed with later ones.",
-        after: "It gets this broker's publications from the moment this broker knows of it, in order. Leaves are unaffected.",
+        after: "It gets this broker's publications from the moment this broker knows of it, in order. Publications that went \
+            through its home before this broker got the setting are not overtaken: later ones go that way too. Leaves are unaffected.",
     }
     RoamingDropsWill("roaming-drops-will", V0_4, Scope::Listeners(&["mqtt"])) {
         before: "When an MQTT client connects at another broker of the network, the retained will of its old connection is published \

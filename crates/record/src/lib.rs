@@ -895,6 +895,18 @@ pub enum Record {
         /// False at the end.
         is_skipped: bool,
     },
+    /// This broker begins or ceases to record every network subscription that it does not fill.
+    SkipsTracked {
+        /// The time at which it began; 0 at the end.
+        since: WallMs,
+    },
+    /// Flows that have ended gave numbers up to this one, so later flows begin above it.
+    NumbersUsed {
+        /// The flow that begins above it; `None`: all that are yet to be made.
+        flow: Option<FlowKey>,
+        /// The number.
+        last: u64,
+    },
 }
 
 impl Record {
@@ -933,7 +945,9 @@ impl Record {
             | Self::Forked { .. }
             | Self::GenerationMet { .. }
             | Self::LeafUntil { .. }
-            | Self::SubscriptionSkipped { .. } => 3,
+            | Self::SubscriptionSkipped { .. }
+            | Self::SkipsTracked { .. }
+            | Self::NumbersUsed { .. } => 3,
             _ => 0,
         }
     }

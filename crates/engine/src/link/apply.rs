@@ -76,12 +76,10 @@ pub(crate) fn apply_link(storage: &mut Storage, record: Record, durable: bool) {
         Record::ForeignSubscribed { neighbour, subscription, exists } => {
             storage.state.links.foreign.apply_subscribed(neighbour, *subscription, exists);
         }
-        Record::FlowEnded { flow } => {
-            if let Some(outflow) = storage.state.links.outflows.remove(&flow)
-                && let Some(line) = outflow.line
-            {
-                storage.state.links.attaches.remove(&line.attach);
-            }
+        Record::FlowEnded { flow } => apply_flow_ended(&mut storage.state, flow),
+        Record::NumbersUsed { flow: None, last } => storage.state.links.outflows.used = last,
+        Record::NumbersUsed { flow: Some(flow), last } => {
+            storage.state.links.outflows.get_mut(&flow).into_iter().for_each(|flow| flow.set_floor(last));
         }
         Record::Answered { flow, stored } => apply_answered(storage, flow, stored),
         Record::InflowMade { inflow, peer, name, stored } => {
@@ -139,6 +137,18 @@ fn apply_undefined(storage: &mut Storage, noun: Noun, name: String) {
     }
     let was_there = storage.state.definitions.remove(&key).is_some();
     storage.state.other_names -= usize::from(was_there && noun.is_queue_like());
+}
+
+fn apply_flow_ended(state: &mut State, key: FlowKey) {
+    let Some(flow) = state.links.outflows.remove(&key) else { return };
+    if let Some(line) = flow.line {
+        state.links.attaches.remove(&line.attach);
+    }
+    let last = state.links.outflows.used.max(flow.last_used());
+    // A checkpoint of a lower level could not hold the number.
+    if state.level >= (Record::NumbersUsed { flow: None, last }).level() {
+        state.links.outflows.used = last;
+    }
 }
 
 /// Frees the messages that a neighbour does not have, for any consumer of the queue.
@@ -216,6 +226,7 @@ impl Links {
     fn insert_outflow(&mut self, mut outflow: Outflow) {
         if let Some(before) = self.outflows.remove(&outflow.key) {
             outflow.line = before.line;
+            outflow.set_floor(before.floor);
             outflow.given = before.given;
         }
         self.outflows.insert(outflow);

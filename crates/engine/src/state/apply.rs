@@ -171,6 +171,7 @@ impl Storage {
             Record::SubscriptionSkipped { id, home, topic, is_skipped } => {
                 self.state.topics.network.skipped.apply(&id, (home, topic), is_skipped);
             }
+            Record::SkipsTracked { since } => self.state.topics.network.skipped.tracked_since = since,
             Record::LeafUntil { until } => self.state.topics.network.leaf_until = until,
             Record::RetainedRemoved { topic, stamp } => {
                 self.state.topics.network.retained.apply_removed(&topic, stamp);
@@ -247,6 +248,7 @@ impl Storage {
             | Record::ForeignSubscribed { .. }
             | Record::FlowMade { .. }
             | Record::FlowEnded { .. }
+            | Record::NumbersUsed { .. }
             | Record::Answered { .. }
             | Record::InflowMade { .. }
             | Record::InflowEnded { .. }) => link::apply::apply_link(self, link, durable),

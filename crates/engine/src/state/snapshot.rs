@@ -196,9 +196,15 @@ impl State {
                 visit(Record::LoggedIn { link: link.to_string(), user });
             }
         }
+        if self.links.outflows.used > 0 {
+            visit(Record::NumbersUsed { flow: None, last: self.links.outflows.used });
+        }
         for flow in self.links.outflows.values() {
             let (key, queue, to, target) = (flow.key, flow.queue, flow.to.to_string(), flow.target.clone());
             visit(Record::FlowMade { flow: key, queue, to, target, sent: flow.sent, told: flow.told });
+            if flow.floor > 0 {
+                visit(Record::NumbersUsed { flow: Some(key), last: flow.floor });
+            }
             for given in flow.given.iter().filter(|given| given.durable) {
                 visit(Record::Given { flow: key, number: given.number, event: given.event });
             }

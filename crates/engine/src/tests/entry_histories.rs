@@ -12,12 +12,21 @@ use super::virtual_topics::configure;
 use crate::effect::Effect;
 use crate::link::routing::gossip::talk;
 use postroad_model::compatibility::Compatibility;
+use postroad_record::{Record, append, decode_step};
 use postroad_testkit::proves;
 use proptest::prelude::*;
 
 const BROKERS: usize = 3;
 /// The broker that may lack the setting for all but one topic at first. It only publishes.
 const NARROW: usize = 2;
+
+/// The topics for which that broker has the setting at first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Setting {
+    Wide,
+    Narrow,
+    Absent,
+}
 
 #[derive(Clone, Copy, Debug)]
 enum Deed {
@@ -31,6 +40,8 @@ enum Deed {
     Cut(usize),
     /// The narrow broker restarts.
     Restart,
+    /// It restarts on the data of release 0.3, which stores nothing about subscriptions that it does not fill.
+    Upgrade,
     /// It has the setting for one topic again.
     Narrow,
     /// The narrow broker gets the setting for all topics.
@@ -63,7 +74,7 @@ struct Subscription {
 
 struct World {
     net: Network,
-    is_narrow: bool,
+    setting: Setting,
     subscriptions: Vec<Subscription>,
     /// The entry broker of each publication.
     sent: Vec<usize>,
@@ -71,17 +82,22 @@ struct World {
 
 impl World {
     /// A line of brokers with `others` subscriptions that all of them fill.
-    fn new(others: usize, is_narrow: bool, compatibility: Compatibility) -> Self {
+    fn new(others: usize, setting: Setting, compatibility: Compatibility) -> Self {
         let mut net = network_with_leaves(&vec![(0, None, 9), (1, None, 9)], 0);
         configure(&mut net, "abc", |settings| settings.compatibility = Some(compatibility));
-        let object = if is_narrow { "own topic_string=news/x" } else { "news" };
+        let object = match setting {
+            Setting::Wide => "news",
+            Setting::Narrow => "own topic_string=news/x",
+            Setting::Absent => "other",
+        };
+        let scope = if setting == Setting::Absent { "broker" } else { "network" };
         play(&mut net, "ab: topic news subscriptions=network");
-        play(&mut net, &format!("c: topic {object} subscriptions=network\npass 2"));
+        play(&mut net, &format!("c: topic {object} subscriptions={scope}\npass 2"));
         for n in 0..others {
             play(&mut net, &format!("b: consume O{n} topic://news/x durable=o{n} conn=app"));
         }
         play(&mut net, "pass 2");
-        Self { net, is_narrow, subscriptions: Vec::new(), sent: Vec::new() }
+        Self { net, setting, subscriptions: Vec::new(), sent: Vec::new() }
     }
 
     fn perform(&mut self, site: usize, line: &str) {
@@ -106,8 +122,24 @@ impl World {
                 play(&mut self.net, "pass 2");
             }
             Deed::Restart => restart(&mut self.net, NARROW),
+            Deed::Upgrade => {
+                let earlier = |step: &Vec<u8>| {
+                    let (mut records, mut step) = (decode_step(step).unwrap(), Vec::new());
+                    records.retain(|it| {
+                        !matches!(it, Record::SubscriptionSkipped { .. } | Record::SkipsTracked { .. })
+                    });
+                    records.iter().for_each(|record| append(record, &mut step));
+                    step
+                };
+                let steps = self.net.brokers[NARROW].synced.iter().map(earlier).collect();
+                self.net.crash(NARROW);
+                self.net.brokers[NARROW].start_from(steps);
+                self.net.cut_at(&[NARROW]);
+            }
             Deed::Widen => self.perform(NARROW, "topic news subscriptions=network"),
-            Deed::Narrow if self.is_narrow => self.perform(NARROW, "topic news subscriptions=broker"),
+            Deed::Narrow if self.setting != Setting::Wide => {
+                self.perform(NARROW, "topic news subscriptions=broker")
+            }
             Deed::Narrow => {}
             Deed::Wait => play(&mut self.net, "pass 70"),
             Deed::Heal => {
@@ -139,6 +171,16 @@ impl World {
         }
         Ok(())
     }
+
+    /// The subscriber is away during these deeds, and then connects at a site.
+    fn check_backlog(mut self, deeds: &[Deed], site: usize) -> Result<(), TestCaseError> {
+        [Deed::Subscribe(0), Deed::Heal].into_iter().for_each(|deed| self.act(deed));
+        self.perform(0, "detach S0");
+        [Deed::Heal].iter().chain(deeds).chain(&[Deed::Widen, Deed::Heal]).for_each(|deed| self.act(*deed));
+        self.perform(site, "consume S0 topic://news/# durable=s0 conn=app");
+        self.subscriptions[0].site = site;
+        self.check(&[], true)
+    }
 }
 
 fn others() -> impl Strategy<Value = usize> {
@@ -151,19 +193,31 @@ proptest! {
     #[test]
     fn a_broker_that_joins_subscriptions_loses_and_repeats_nothing(others in others(), deeds in prop::collection::vec(deed(), 5..30)) {
         let deeds = [&[Deed::Subscribe(0), Deed::Heal], &deeds[..]].concat();
-        World::new(others, true, Compatibility::V0_3).check(&deeds, false)?;
+        World::new(others, Setting::Narrow, Compatibility::V0_3).check(&deeds, false)?;
+    }
+
+    #[test]
+    fn a_broker_that_joins_subscriptions_keeps_its_order(
+        others in others(),
+        setting in prop::sample::select(vec![Setting::Narrow, Setting::Absent]),
+        site in 0..BROKERS,
+        deeds in prop::collection::vec(deed(), 5..30),
+    ) {
+        let deeds: Vec<Deed> = deeds.into_iter().filter(|deed| !matches!(deed, Deed::Subscribe(_))).collect();
+        World::new(others, setting, Compatibility::V0_4).check_backlog(&deeds, site)?;
     }
 
     #[test]
     fn a_new_subscription_begins_without_a_gap_and_in_order(others in others(), deeds in prop::collection::vec(deed(), 5..30)) {
-        World::new(others, false, Compatibility::V0_4).check(&deeds, true)?;
+        World::new(others, Setting::Wide, Compatibility::V0_4).check(&deeds, true)?;
     }
 }
 
 #[test]
 fn a_publication_is_not_lost_when_its_broker_joins_the_subscription_or_is_forgotten() {
-    use Deed::{Cut, Heal, Narrow, Publish, Restart, Stall, Step, Subscribe, Wait, Widen};
-    let histories: [&[Deed]; 5] = [
+    use Deed::{Cut, Heal, Narrow, Publish, Restart, Stall, Step, Subscribe, Upgrade, Wait, Widen};
+    let histories: [&[Deed]; 6] = [
+        &[Widen, Heal, Narrow, Subscribe(0), Heal, Cut(NARROW), Wait, Upgrade, Wait, Publish(NARROW)],
         &[Widen, Heal, Narrow, Subscribe(0), Heal, Cut(0), Wait, Restart, Wait, Publish(NARROW)],
         &[Stall(Some(NARROW)), Publish(NARROW), Widen, Step(9)],
         &[Cut(NARROW), Widen, Wait, Publish(NARROW)],
@@ -172,7 +226,7 @@ fn a_publication_is_not_lost_when_its_broker_joins_the_subscription_or_is_forgot
     ];
     for deeds in histories {
         let deeds = [&[Subscribe(0), Heal], deeds].concat();
-        let result = World::new(18, true, Compatibility::V0_3).check(&deeds, false);
+        let result = World::new(18, Setting::Narrow, Compatibility::V0_3).check(&deeds, false);
         assert!(result.is_ok(), "{deeds:?}: {result:?}");
     }
     proves("NS-5");
@@ -181,7 +235,7 @@ fn a_publication_is_not_lost_when_its_broker_joins_the_subscription_or_is_forgot
 #[test]
 fn a_publication_is_not_lost_when_its_broker_joins_the_subscription_before_it_has_left() {
     for crashes in [false, true] {
-        let mut world = World::new(1, true, Compatibility::V0_3);
+        let mut world = World::new(1, Setting::Narrow, Compatibility::V0_3);
         [Deed::Subscribe(0), Deed::Heal].into_iter().for_each(|deed| world.act(deed));
         world.net.brokers[NARROW].runs_tasks = false;
         [Deed::Widen, Deed::Publish(NARROW)].into_iter().for_each(|deed| world.act(deed));
@@ -200,7 +254,7 @@ fn a_publication_is_not_lost_when_its_broker_joins_the_subscription_before_it_ha
 
 #[test]
 fn a_subscription_that_a_broker_does_not_fill_costs_one_mark_however_many_it_fills() {
-    let mut world = World::new(40, true, Compatibility::V0_3);
+    let mut world = World::new(40, Setting::Narrow, Compatibility::V0_3);
     [Deed::Subscribe(0), Deed::Heal, Deed::Stall(Some(NARROW)), Deed::Publish(NARROW), Deed::Step(3)]
         .into_iter()
         .for_each(|deed| world.act(deed));
@@ -218,9 +272,62 @@ fn publications_from_before_a_subscription_do_not_follow_later_ones() {
     use Deed::{Publish, Stall, Step, Subscribe};
     for others in [1, 15, 18] {
         let deeds = [Stall(Some(NARROW)), Publish(NARROW), Subscribe(1), Step(9), Publish(NARROW), Step(9)];
-        let mut world = World::new(others, false, Compatibility::V0_4);
+        let mut world = World::new(others, Setting::Wide, Compatibility::V0_4);
         deeds.into_iter().chain([Deed::Heal]).for_each(|deed| world.act(deed));
         assert_eq!(texts(&world.net, 1, "S0"), ["1"], "{others}");
     }
     proves("NS-1");
+}
+
+#[test]
+fn a_broker_that_gets_the_setting_later_does_not_overtake_its_earlier_publications() {
+    use Deed::{Cut, Heal, Publish, Restart, Widen};
+    let histories: [&[Deed]; 3] = [
+        &[Publish(NARROW), Heal, Widen],
+        &[Publish(NARROW), Heal, Restart, Widen],
+        &[Cut(NARROW), Publish(NARROW), Widen, Restart],
+    ];
+    for (setting, others) in [(Setting::Narrow, 1), (Setting::Narrow, 18), (Setting::Absent, 18)] {
+        for deeds in histories {
+            let world = World::new(others, setting, Compatibility::V0_4);
+            let result = world.check_backlog(&[deeds, &[Heal, Publish(NARROW)]].concat(), NARROW);
+            assert!(result.is_ok(), "{setting:?}, {others}, {deeds:?}: {result:?}");
+        }
+    }
+    proves("NS-5");
+}
+
+#[test]
+fn a_broker_that_has_sent_nothing_to_the_home_serves_its_consumer_without_it() {
+    use Deed::{Cut, Heal, Publish, Restart, Subscribe, Widen};
+    let histories: [(Setting, &[Deed]); 4] = [
+        (Setting::Absent, &[Subscribe(0), Heal, Widen]),
+        (Setting::Narrow, &[Subscribe(0), Heal, Widen]),
+        (Setting::Wide, &[Cut(NARROW), Subscribe(0), Publish(NARROW)]),
+        (Setting::Wide, &[Cut(NARROW), Subscribe(0), Restart, Publish(NARROW)]),
+    ];
+    for (setting, deeds) in histories {
+        let mut world = World::new(0, setting, Compatibility::V0_4);
+        deeds.iter().chain(&[Heal, Cut(0)]).for_each(|deed| world.act(*deed));
+        play(&mut world.net, "pass 10\nc: consume T topic://news/# durable=s0 conn=app");
+        play(&mut world.net, "pass 10\nc: publish topic://news/x new\npass 2");
+        assert_eq!(texts(&world.net, NARROW, "T"), ["new"], "{setting:?}, {deeds:?}");
+    }
+}
+
+#[test]
+fn a_subscription_that_begins_after_an_outage_of_its_home_is_filled_by_all() {
+    let mut world = World::new(0, Setting::Wide, Compatibility::V0_4);
+    // A filter without a network subscription, which stands for unknown ones while its broker is away.
+    play(&mut world.net, "a: topic news subscriptions=broker");
+    play(
+        &mut world.net,
+        "a: consume L topic://news/# durable=local conn=other\na: topic news subscriptions=network",
+    );
+    let deeds =
+        [Deed::Heal, Deed::Cut(0), Deed::Publish(NARROW), Deed::Subscribe(0), Deed::Heal, Deed::Cut(0)];
+    deeds.into_iter().for_each(|deed| world.act(deed));
+    play(&mut world.net, "pass 10\nc: consume T topic://news/# durable=s0 conn=app");
+    play(&mut world.net, "pass 10\nc: publish topic://news/x new\npass 2");
+    assert_eq!(texts(&world.net, NARROW, "T"), ["new"]);
 }

@@ -2,7 +2,9 @@
 
 use super::Draft;
 use super::broker::{Broker, Fate};
+use super::meaning::play;
 use super::network::{Network, state_of};
+use super::rerouting::texts;
 use super::script::continue_with;
 use crate::admin::{Request, Resend, Response, Selection};
 use crate::{Command, Effect, ProducerTarget};
@@ -501,6 +503,40 @@ fn a_flow_that_ended_while_the_line_was_cut_begins_again_without_alarm() {
     net.settle();
     continue_with(&mut net.brokers[1], "stored jobs = 0 1 2 3");
     assert_eq!(net.regressed, 0, "a broker looked like an old copy");
+}
+
+#[test]
+fn a_restored_neighbour_does_not_confirm_messages_by_the_numbers_of_an_earlier_flow() {
+    for (confirmed, in_doubt) in [(0, 4), (1, 3), (4, 1)] {
+        let mut net = Network::new(&["a", "b"]);
+        net.link(0, "b", 1, LinkSettings::default());
+        play(&mut net, "ab: queue jobs\nb: consume C jobs\npass 1");
+        sent(&mut net.brokers[0], "jobs", &["x", "y", "z"]);
+        play(&mut net, "pass 1\nb: ack C x y z");
+        let backup = net.brokers[1].synced.clone();
+        // The route ends, and a checkpoint has no trace of it.
+        play(&mut net, "b: close C\npass 60");
+        net.crash(0);
+        net.brokers[0].restart_clean(true);
+        net.cut();
+        play(&mut net, "b: consume D jobs\npass 40");
+        sent(&mut net.brokers[0], "jobs", &["lost"; 4][..confirmed]);
+        play(&mut net, "pass 1");
+        let later = &["1", "2", "3", "4"][..in_doubt];
+        sent(&mut net.brokers[0], "jobs", later);
+        net.brokers[0].linked.clear();
+        net.crash(1);
+        net.brokers[1].start_from(backup);
+        net.cut();
+        play(&mut net, "b: consume E jobs\npass 40");
+        assert_eq!(texts(&net, 1, "E"), later, "{confirmed} confirmed");
+        let warnings = &net.brokers[0].engine.state().links.table.values().next().unwrap().warnings;
+        let lacks =
+            warnings.values().filter_map(|text| text.split_once("lacks messages ")?.1.split_once(" of"));
+        let expected = (confirmed > 0).then(|| format!("4 to {}", 3 + confirmed));
+        assert_eq!(lacks.map(|it| it.0.to_owned()).next(), expected, "{warnings:?}");
+    }
+    proves("LNK-10");
 }
 
 #[test]

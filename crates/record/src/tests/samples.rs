@@ -120,6 +120,8 @@ names! {
     GenerationMet,
     LeafUntil,
     SubscriptionSkipped,
+    SkipsTracked,
+    NumbersUsed,
 }
 
 const STORE: StoreKey = StoreKey(300);
@@ -255,7 +257,7 @@ pub(super) fn samples() -> Vec<Record> {
     records
 }
 
-fn of_level_3() -> [Record; 9] {
+fn of_level_3() -> [Record; 11] {
     let generation = postroad_model::transit::Generation { number: 9, proof: "p".into() };
     let events = crate::Replicated { below: 7, uncommitted: vec![(7, 5)] };
     let stores = vec![crate::ForkedStore { uid: UID, events, scheduled: crate::Replicated::default() }];
@@ -273,6 +275,8 @@ fn of_level_3() -> [Record; 9] {
         Record::GenerationMet { link: "l".into(), id: PEER, generation },
         Record::LeafUntil { until: 5 },
         Record::SubscriptionSkipped { id: "i".into(), home: PEER, topic: "t".into(), is_skipped: true },
+        Record::SkipsTracked { since: 1 },
+        Record::NumbersUsed { flow: Some(postroad_model::id::FlowKey(2)), last: 5 },
     ]
 }
 

@@ -3,6 +3,9 @@
 //! Both ends remember on disk how far a flow has come: the sender under which number it gave a message away, the receiver
 //! the last number that it took. When a line is cut, or either broker dies, the next attach compares the two, and nothing
 //! stays in doubt (docs/internals/link-protocol.md).
+//!
+//! A flow's numbers begin above those of all flows that have ended. A receiver that was restored or salvaged may still know an
+//! earlier flow of that name, and would confirm new messages by its numbers.
 
 pub(crate) mod channel_wait;
 pub(crate) mod joins;
@@ -26,6 +29,9 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::{Index, IndexMut};
 use std::sync::Arc;
 
+/// The numbers that one flow can use up for the later ones, whatever its neighbour has claimed.
+const MAX_USED: u64 = 1 << 40;
+
 /// The sending end of a flow.
 #[derive(Debug)]
 pub(crate) struct Outflow {
@@ -39,6 +45,8 @@ pub(crate) struct Outflow {
     pub(crate) target: Option<String>,
     /// The target, if it is at a broker behind the neighbour. The messages take it along.
     pub(crate) behind: Option<Destination>,
+    /// The number above which its own begin.
+    pub(crate) floor: u64,
     /// The number that the next message gets.
     pub(crate) next: u64,
     /// The last number given to a message on disk.
@@ -114,6 +122,7 @@ impl Outflow {
             to: to.into(),
             target,
             behind,
+            floor: 0,
             next: 1,
             sent: 0,
             told: 0,
@@ -133,6 +142,17 @@ impl Outflow {
         self.next = sent.max(told).saturating_add(1);
     }
 
+    /// Keeps its numbers above this one.
+    pub(crate) fn set_floor(&mut self, floor: u64) {
+        (self.floor, self.sent) = (floor, self.sent.max(floor));
+        self.next = self.next.max(floor.saturating_add(1));
+    }
+
+    /// The floor for a flow that follows it.
+    pub(crate) fn last_used(&self) -> u64 {
+        self.sent.min(self.floor.saturating_add(MAX_USED))
+    }
+
     /// Whether the neighbour has answered its attach.
     pub(crate) fn is_open(&self) -> bool {
         self.line.is_some_and(|line| line.open.is_some())
@@ -140,7 +160,7 @@ impl Outflow {
 
     /// Whether it has never given a message away.
     pub(crate) const fn is_unused(&self) -> bool {
-        self.next <= 1
+        self.next - 1 <= self.floor
     }
 
     /// The store that the neighbour is asked for; `None`: each message names its destination.
@@ -184,6 +204,8 @@ pub(crate) struct Outflows {
     flows: BTreeMap<FlowKey, Outflow>,
     queues: BTreeSet<(StoreKey, FlowKey)>,
     next: u32,
+    /// The highest number on disk of a flow that has ended.
+    pub(crate) used: u64,
 }
 
 impl Outflows {

@@ -171,8 +171,9 @@ fn flow_attached(engine: &mut Engine, key: FlowKey, conn: ConnId, answer: FlowAn
     if answer.stored > flow.sent || answer.seen.saturating_sub(flow.next) > MAX_SKIPPED {
         return begin_anew(engine.storage(), key, conn, answer.seen.max(answer.stored));
     }
-    if answer.stored < flow.told && !is_foreign {
-        neighbour_regressed(engine.storage(), key, conn, answer.stored);
+    let stored = answer.stored.max(flow.floor);
+    if stored < flow.told && !is_foreign {
+        neighbour_regressed(engine.storage(), key, conn, stored);
     }
     let flow = &engine.state().links.outflows[key];
     let queue = flow.queue;
@@ -387,9 +388,16 @@ pub(crate) fn flow_to(storage: &mut Storage, queue: StoreKey, to: &str, target: 
     if let Some(flow) = storage.state.links.flow_of(queue, to) {
         return flow;
     }
-    let flow = storage.state.links.outflows.next_key();
+    let (links, flow) = (&storage.state.links, storage.state.links.outflows.next_key());
+    // A renamed neighbour takes it for the flow to its former name.
+    let former = links.outflows.of_queue(queue).filter(|it| links.rosters.renamed(&it.to) == Some(to));
+    let last = former.map(Outflow::last_used).fold(links.outflows.used, u64::max);
     let to = to.to_owned();
     storage.record(Record::FlowMade { flow, queue, to, target, sent: 0, told: 0 }, true);
+    let floor = Record::NumbersUsed { flow: Some(flow), last };
+    if last > 0 && storage.state.level >= floor.level() {
+        storage.record(floor, true);
+    }
     flow
 }
 

@@ -6,6 +6,7 @@
 //!
 //! A leaf knows a subscription only for a while, so it is an outsider unless it has made it. The two ways have no common order, and no
 //! broker knows when its last publication was consumed. So each keeps its way as long as the subscription lasts, whatever its role is.
+//! At compatibility 0.4 the same holds for any outsider that may have published before it takes part.
 
 use crate::broker::Broker;
 use crate::channel::named_object::{Object, ObjectName};
@@ -18,6 +19,7 @@ use crate::topic::network::marks::Marks;
 use crate::topic::network::register::{self, Life, Register};
 use crate::topic::network::watch;
 use crate::topic::settings::{self, before_wildcards};
+use postroad_model::compatibility::Behaviour;
 use postroad_model::id::{BrokerId, EventId, ObjectKey, StoreKey, StoreUid, WallMs};
 use postroad_record::{FilterOptions, Owner, Record, StoredEvent};
 use std::collections::{BTreeMap, BTreeSet};
@@ -43,10 +45,32 @@ pub(super) fn with_part(state: &State, before: Option<&Register>, register: &Reg
         (Life::Ended, _) => (false, Vec::new()),
         (Life::Filling, _) => (false, register.begins.clone()),
         (_, Some(before)) => (before.is_via_home, before.begins.clone()),
-        (_, None) => (was_leaf, unforwarded(state, &state.topics.abroad.inward(&register.filter))),
+        (_, None) => (
+            was_leaf || was_outsider(state, register),
+            unforwarded(state, &state.topics.abroad.inward(&register.filter)),
+        ),
     };
     let is_via_home = is_via_home && register.home != BrokerId(state.broker_id);
     Register { is_via_home, begins, ..register.clone() }
+}
+
+/// Whether this broker may have published to a subscription through its home, so that its own queue would overtake that one.
+/// Beside release 0.3 it fills the subscription all the same, because only a list of all marks would be safe there.
+fn was_outsider(state: &State, register: &Register) -> bool {
+    let is_used = |key: &StoreKey| {
+        let (store, filter) = (&state.stores[*key], state.topics.abroad.inward(&register.filter));
+        store.next_id > store.expect_channel().settings.first_event_id.max(1)
+            && (state.fanout.log == Some(*key) || postroad_topics::matches(&filter, &store.name))
+    };
+    state.compatibility.has(Behaviour::SubscriptionStart)
+        && register.life != Life::Volatile
+        && state.topics.network.skipped.was_left_to_home(register, state.now.mono)
+        && !has_earlier_release(state)
+        && state.fanout.log.iter().chain(state.channels.values()).any(is_used)
+}
+
+pub(super) fn has_earlier_release(state: &State) -> bool {
+    state.links.network.as_ref().is_some_and(|network| network.earlier_releases().next().is_some())
 }
 
 /// The channels of a filter, and `$topics`, whose joins have events to forward; each with the id of its next event.

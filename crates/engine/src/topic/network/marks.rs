@@ -105,6 +105,14 @@ impl Publication<'_> {
         }
     }
 
+    /// Whether a home may have to guess, and would leave out a subscription that this broker holds and does not fill.
+    fn may_be_misjudged(&self) -> bool {
+        let mut homes =
+            self.subscriptions.iter().filter(|it| it.2.is_via_home).map(|it| it.2.home).peekable();
+        let is_unheard = |home| self.state.links.network.as_ref().is_none_or(|it| !it.is_complete(home));
+        homes.peek().is_some() && (homes.any(is_unheard) || entry::has_earlier_release(self.state))
+    }
+
     /// The ids of the settled subscriptions. Those of which another broker may be the home come last.
     fn settled(&self) -> Vec<String> {
         let mut settled: Vec<_> =
@@ -174,7 +182,7 @@ fn ids_for(
     let (state, count) = (publication.state, publication.subscriptions.len());
     // A former leaf has published to subscriptions that it may still not know.
     let is_router = !state.links.is_leaf() && state.topics.network.leaf_until == 0;
-    let is_many = is_router && count > 0 && count + fillings.len() > FEW;
+    let is_many = is_router && count > 0 && count + fillings.len() > FEW && !publication.may_be_misjudged();
     // A stream may have another topic string at a home, where further subscriptions match.
     let keeps_order = is_router && topic == name && state.compatibility.has(Behaviour::SubscriptionStart);
     let may_say_all = (is_many || keeps_order) && network::is_of_network(state, topic);

@@ -9,7 +9,7 @@ use crate::topic::network::follow::DOUBT_MS;
 use crate::topic::network::register::{Life, Register};
 use crate::topic::network::{self, Shared};
 use crate::topic::settings::before_wildcards;
-use postroad_model::id::{BrokerId, EventId};
+use postroad_model::id::{BrokerId, EventId, WallMs};
 use postroad_record::Record;
 use postroad_topics::{dotted_stem, upwards};
 use std::collections::{BTreeMap, BTreeSet};
@@ -46,6 +46,10 @@ pub(crate) struct Skipped {
     /// The versions of the rosters and of the topology when the rosters were last looked at.
     seen: (u64, u64),
     review: Review,
+    /// The time since which this broker stores needs; 0 if it does not, like release 0.3 and brokers without the setting.
+    pub(crate) tracked_since: WallMs,
+    /// The monotonic time of the first need of each subscription, if that was since the start and not for want of the setting.
+    skipped_at: BTreeMap<Arc<str>, u64>,
     /// Publications below this id in `$topics` may have had needs that have ended since.
     pub(super) current_from: EventId,
 }
@@ -66,6 +70,7 @@ impl Skipped {
         subjects.remove(&subject);
         if needs.is_empty() {
             self.by_id.remove(&id);
+            self.skipped_at.remove(&id);
         }
         if subjects.is_empty() {
             self.by_topic.remove(&topic);
@@ -77,6 +82,20 @@ impl Skipped {
         for (id, needs) in &self.by_id {
             needs.iter().for_each(|need| visit(record(id, need, true)));
         }
+        if self.tracked_since != 0 {
+            visit(Record::SkipsTracked { since: self.tracked_since });
+        }
+    }
+
+    /// Whether a subscription's home has taken this broker's publications for it. That is so if it is older than the setting here,
+    /// or was skipped for another reason than a table that has yet to settle.
+    pub(super) fn was_left_to_home(&self, register: &Register, now: u64) -> bool {
+        let (id, need): (Arc<str>, _) = (register.id().into(), need(register.home, &register.filter));
+        let is_older = register.line.max(register.after) <= self.tracked_since
+            && self.by_id.get(UNKNOWN).is_some_and(|needs| needs.contains(&need));
+        let is_current = |need: &Need| !self.doubted.contains_key(&(Arc::clone(&id), need.clone()));
+        let is_skipped = self.by_id.get(&id).is_some_and(|needs| needs.iter().any(is_current));
+        is_older || (is_skipped && self.skipped_at.get(&id).is_none_or(|at| now >= at + DOUBT_MS))
     }
 
     /// The subscriptions that may need a publication, by any of its topic's names. `None` if they are not known yet, or more
@@ -148,6 +167,10 @@ pub(super) fn set(storage: &mut Storage, id: &Arc<str>, needs: &BTreeSet<Need>) 
     if changes.iter().any(|(_, is_skipped)| !is_skipped) {
         state.topics.network.skipped.current_from = next_publication(state);
     }
+    let has_setting = |(_, topic): &Need| network::is_of_network(state, &state.topics.abroad.inward(topic));
+    if before.is_empty() && needs.iter().any(has_setting) {
+        state.topics.network.skipped.skipped_at.insert(Arc::clone(id), state.now.mono);
+    }
     for (need, is_skipped) in changes {
         storage.record(record(id, need, is_skipped), true);
         storage.work.end_long_step();
@@ -163,12 +186,15 @@ pub(super) fn follow_rosters(storage: &mut Storage, is_tick: bool) -> bool {
     let state = &mut storage.state;
     if !is_tracking(state) || !can_store(state) {
         state.topics.network.skipped.review = Review::Due;
+        if can_store(state) {
+            set_tracked(storage, false);
+        }
         return false;
     }
     let (next, versions) = (next_publication(state), (state.links.rosters.changes, state.links.topology));
-    let Shared { skipped, registers, .. } = &mut state.topics.network;
-    let is_fresh = || registers.values().all(|register| register.life == Life::Filling);
-    let begins = skipped.review == Review::Due || (skipped.review == Review::Started && is_fresh());
+    let skipped = &mut state.topics.network.skipped;
+    let begins =
+        skipped.review == Review::Due || (skipped.review == Review::Started && skipped.tracked_since == 0);
     let is_due =
         std::mem::replace(&mut skipped.seen, versions) != versions || skipped.review == Review::Started;
     if begins {
@@ -180,7 +206,15 @@ pub(super) fn follow_rosters(storage: &mut Storage, is_tick: bool) -> bool {
         // A broker that has tracked nothing may stop before it has reviewed all subscriptions.
         review_rosters(storage, begins);
     }
+    set_tracked(storage, true);
     begins
+}
+
+fn set_tracked(storage: &mut Storage, is_tracked: bool) {
+    if (storage.state.topics.network.skipped.tracked_since != 0) != is_tracked {
+        let since = if is_tracked { storage.state.now.wall } else { 0 };
+        storage.record(Record::SkipsTracked { since }, true);
+    }
 }
 
 /// Ends a running review. Call it when no subscription is due.
@@ -191,16 +225,17 @@ pub(super) fn end_review(state: &mut State) {
     }
 }
 
-/// Notes the durable filters for which this broker knows no subscription. Those of brokers that are heard count only `with_heard`.
-fn review_rosters(storage: &mut Storage, with_heard: bool) {
+/// Notes the durable filters of unheard brokers for which this broker knows no subscription. If tracking `begins`, it notes all
+/// durable filters, because any of them may also stand for a subscription that was never stored.
+fn review_rosters(storage: &mut Storage, begins: bool) {
     let state = &mut storage.state;
     let rosters = state.links.rosters.all.iter().filter(|(_, roster)| !roster.filters.is_empty());
     let mut homes: BTreeSet<BrokerId> = rosters.map(|(id, _)| *id).collect();
-    homes.retain(|home| with_heard || !is_heard(state, *home));
+    homes.retain(|home| begins || !is_heard(state, *home));
     let (Shared { registers, .. }, rosters) = (&state.topics.network, &state.links.rosters.all);
     let is_durable =
         |it: &&Register| homes.contains(&it.home) && matches!(it.life, Life::Durable | Life::Sessions);
-    let known = registers.values().take_while(|_| !homes.is_empty()).filter(is_durable);
+    let known = registers.values().take_while(|_| !begins && !homes.is_empty()).filter(is_durable);
     let known: BTreeSet<(BrokerId, &str)> = known.map(|it| (it.home, it.filter.as_str())).collect();
     let filters = homes.iter().flat_map(|home| rosters[home].filters.iter().map(|filter| (*home, &**filter)));
     let needs = filters.filter(|it| !known.contains(it)).map(|(home, filter)| need(home, filter)).collect();
