@@ -42,6 +42,10 @@ impl Network {
         self.start(at)
     }
 
+    pub(super) fn was_restored(&self, at: usize) -> bool {
+        self.restores.iter().any(|restore| restore.broker == at)
+    }
+
     /// Messages may be missing that were confirmed before a restore, in one gap for each. What a join carries is sent again, as
     /// long as its source holds it: only a restored source loses something.
     pub(super) fn check_missing(&self, way: usize, is_join: bool) -> Result<(), Violation> {

@@ -11,7 +11,7 @@ use crate::check::Violation;
 use crate::check::recovery::{Checkpoints, check_start, hash};
 use crate::messages::Messages;
 use postroad_durable::Use;
-use postroad_model::id::{BodyId, EventId, FlowKey, StoreKey};
+use postroad_model::id::{BodyId, BrokerId, EventId, FlowKey, StoreKey};
 use postroad_record::{PagedEvent, Record, Removal, StoredEvent};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -31,6 +31,8 @@ pub(super) struct Account {
     arrived: BTreeMap<u64, u64>,
     /// The name of each store.
     stores: BTreeMap<StoreKey, String>,
+    /// The name of each broker that it has heard of.
+    brokers: BTreeMap<BrokerId, String>,
     /// The queue of each flow, and the last number that it gave.
     flows: BTreeMap<FlowKey, (StoreKey, u64)>,
 }
@@ -95,6 +97,17 @@ impl Account {
         held.map(|(_, (number, _))| *number).collect()
     }
 
+    /// The publications that this account keeps for a broker and the other one does not, each with that broker's name.
+    pub(super) fn kept_beyond(&self, other: &Self) -> Vec<(&str, u64)> {
+        let mut kept = Vec::new();
+        for (id, name) in &self.brokers {
+            let queue = format!("$kept/{id}");
+            let numbers = &self.numbers_in(|it| it == queue) - &other.numbers_in(|it| it == queue);
+            kept.extend(numbers.into_iter().map(|number| (name.as_str(), number)));
+        }
+        kept
+    }
+
     /// Each message with the name of its store, for a trace.
     pub(super) fn holdings(&self) -> Vec<(u64, Option<&String>)> {
         self.held.iter().map(|((store, _), (number, _))| (*number, self.stores.get(store))).collect()
@@ -149,8 +162,12 @@ impl Account {
                 self.held.retain(|(of, id), _| of != store || !is_named(*id));
             }
             Record::StoreCreated { store, name, .. } => drop(self.stores.insert(*store, name.clone())),
+            Record::BrokerKnown { id, name, .. } => drop(self.brokers.insert(*id, name.clone())),
             Record::StoreDeleted { store } => self.held.retain(|(of, _), _| of != store),
             Record::FlowMade { flow, queue, sent, .. } => drop(self.flows.insert(*flow, (*queue, *sent))),
+            Record::NumbersUsed { flow: Some(flow), last: floor } => {
+                self.flows.entry(*flow).and_modify(|(_, last)| *last = *floor.max(last));
+            }
             Record::Given { flow, number, event } => {
                 let Some((queue, last)) = self.flows.get_mut(flow) else { return };
                 *last = *number;

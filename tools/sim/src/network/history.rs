@@ -9,7 +9,7 @@ use crate::run::Plan;
 use postroad_engine::admin::{Request, Response, StoreKind};
 use postroad_journal::MemFault;
 use postroad_model::definition::{Backoff, Definition, LinkSettings, Noun};
-use postroad_model::settings::{ChannelSettings, JoinSettings, QueueSettings};
+use postroad_model::settings::{ChannelSettings, JoinSettings, QueueSettings, Start};
 use std::collections::BTreeSet;
 
 /// Where messages are sent at the first broker, and the queue at the last one where they end: by address, over a join, and
@@ -50,9 +50,17 @@ pub(super) fn link(to: &str, cost: u16) -> Request {
     Request::PutDefinition { name: to.into(), definition: Definition::Link(Box::new(settings)) }
 }
 
+fn join(start: Start) -> Request {
+    let settings = JoinSettings {
+        source: JOINED.into(),
+        destination: "news@B".into(),
+        start,
+        ..JoinSettings::default()
+    };
+    Request::CreateJoin { name: Some(JOINED.into()), settings }
+}
+
 fn define(network: &mut Network) -> Result<(), Violation> {
-    let join =
-        JoinSettings { source: "news".into(), destination: "news@B".into(), ..JoinSettings::default() };
     let (names, last) = (network.names, network.nodes.len() - 1);
     if last > 1 {
         // Who knows no way to a broker can't make a join to it.
@@ -65,7 +73,7 @@ fn define(network: &mut Network) -> Result<(), Violation> {
         link(names[1], 1),
         queue("jobs"),
         Request::PutChannel { name: "news".into(), settings: ChannelSettings::default() },
-        Request::CreateJoin { name: None, settings: join },
+        join(Start::New),
     ];
     let mut second: Vec<Request> = WAYS.iter().map(|(_, name)| queue(name)).collect();
     if network.random.one_in(3) {
@@ -241,7 +249,18 @@ fn heal(network: &mut Network) -> Result<(), Violation> {
         (0..WAYS.len()).for_each(|way| client.credit(way, 1_000_000, false));
     }
     // A call that is never answered is given up after 10 seconds.
-    wait(network, 60)
+    wait(network, 60)?;
+    if last > 1 && network.was_restored(last) {
+        // Only the restore has cost events so far.
+        (0..WAYS.len()).try_for_each(|way| network.check_missing(way, false))?;
+        // The source notices only the restore of a peer. For the others, its operator follows docs/tasks/backup.md.
+        for request in [Request::DeleteJoin { name: JOINED.into(), drain: false }, join(Start::Oldest)] {
+            network.nodes[0].push(Input::Admin(Box::new(request)));
+            settle(network)?;
+        }
+        wait(network, 10)?;
+    }
+    Ok(())
 }
 
 /// Lets time pass in peace.

@@ -4,6 +4,7 @@
 //! are not on it any more. It excuses a repeat only at its own broker. Messages of these histories never expire.
 
 use super::custody::Account;
+use super::operators::NAMES;
 use crate::check::Violation;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -79,14 +80,15 @@ impl Ledger {
                 - &left.numbers_in(|name| is_meant(name) && !name.starts_with("salvaged."))
         };
         let (held, kept) = (lost(|name| !is_keeping(name) && !name.starts_with("$join/")), lost(is_keeping));
-        let any = lost(|_| true);
+        let (any, copies) = (lost(|_| true), account.kept_beyond(left));
         for (&(number, to), debt) in &mut self.owed {
             let answers_for = match debt.kind {
                 Kind::Message => &any,
                 Kind::Publication if to == at => &held,
                 Kind::Publication => &kept,
             };
-            debt.is_excused |= answers_for.contains(&number);
+            let is_copy_for = |(name, lost): &(&str, u64)| *lost == number && name.starts_with(NAMES[to]);
+            debt.is_excused |= answers_for.contains(&number) || copies.iter().any(is_copy_for);
         }
         let delivered = self.consumed.iter().filter(|(_, to)| *to == at);
         self.may_repeat.extend(delivered);

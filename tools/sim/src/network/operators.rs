@@ -428,6 +428,16 @@ impl Operator<'_> {
         Ok(())
     }
 
+    /// The links that restored sites may have from a replaced site under one of its former names.
+    fn links_of_former_names(&self) -> Vec<(usize, String)> {
+        let restored = self.sites().into_iter().filter(|at| self.network.was_restored(*at));
+        let replaced = SITES.filter(|at| self.was_replaced[*at]);
+        let former: Vec<&String> = replaced.flat_map(|at| self.names[at].iter().rev().skip(1)).collect();
+        restored
+            .flat_map(|at| former.iter().map(move |name| (at, format!("{name}.to-{}", NAMES[at]))))
+            .collect()
+    }
+
     fn finish(&mut self) -> Result<(), Violation> {
         self.heal(24)?;
         let sites = self.sites();
@@ -439,6 +449,11 @@ impl Operator<'_> {
             sites.iter().flat_map(|one| sites.iter().map(move |other| (one, other))).filter(|(a, b)| a < b)
         {
             self.link(one, other)?;
+        }
+        // A restored broker waits for the former name of a replaced one, of whose new name it never hears.
+        for (at, name) in self.links_of_former_names() {
+            let answer = self.ask(at, Request::DeleteDefinition { noun: Noun::Link, name })?;
+            self.network.note(|| format!("{}: {answer:?}", NAMES[at]));
         }
         // The network remembers the namesake of a replaced broker for a minute. Most histories are over long before.
         for _ in 0..16 {
