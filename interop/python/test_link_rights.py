@@ -168,3 +168,15 @@ def test_a_neighbour_needs_the_right_for_queues_further_on(pair, make_broker):
         eventually(lambda: a.cli("send", f"{queue}@C", queue, "--url", a.url).returncode, 0)
     assert c.connect().receiver("PAY").accept(1) == ["PAY"]
     assert (b.depth("DLQ", "queues"), c.depth("SECRET", "queues")) == (1, 0)
+
+
+def test_a_network_move_is_refused_if_a_broker_does_not_show_its_messages(pair):
+    a, b = pair
+    b.let("jobs", queue="jobs", allow=["send", "receive"])
+    for broker, client in ((a, a.connect()), (b, b.client())):
+        broker.queues("jobs", "later")
+        client.sender("jobs").send("x")
+    eventually(lambda: "B (1)" in a.cli("queue", "export", "jobs").stderr)
+    done = a.cli("queue", "move", "jobs", "later", "--all", "--network")
+    assert done.returncode == 1 and "the order of the messages at B can't be read" in done.stderr, done.stderr
+    assert [broker.api.must("GET", "queues", "jobs")["depth"] for broker in pair] == [1, 1]
