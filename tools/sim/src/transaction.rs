@@ -23,6 +23,8 @@ pub struct Transaction {
     pub puts: Vec<(u64, String)>,
     /// Deliveries that were accepted in it, with their links.
     pub takes: Vec<(LinkId, Place, Held)>,
+    /// The same on links that the broker has ended since. A commit takes them only if the broker had seen them by then.
+    pub doubtful: Vec<(LinkId, Place, Held)>,
     /// One of its messages was refused.
     pub refused: bool,
 }
@@ -107,8 +109,8 @@ impl Transactions {
     pub fn answered(&mut self, delivery: u64, state: Option<&DeliveryState>) -> Option<Saw> {
         if let Some((_, number)) = self.declaring.take_if(|(declaring, _)| *declaring == delivery) {
             if let Some(DeliveryState::Declared { txn_id }) = state {
-                let (id, puts, takes) = (txn_id.clone(), Vec::new(), Vec::new());
-                self.open = Some(Transaction { number, id, puts, takes, refused: false });
+                let (id, puts, takes, doubtful) = (txn_id.clone(), Vec::new(), Vec::new(), Vec::new());
+                self.open = Some(Transaction { number, id, puts, takes, doubtful, refused: false });
             }
             return None;
         }
@@ -129,7 +131,9 @@ impl Transactions {
         if self.is_link(link) {
             *self = Self::default();
         }
-        self.all().for_each(|transaction| transaction.takes.retain(|(from, ..)| *from != link));
+        for transaction in self.all() {
+            transaction.doubtful.extend(transaction.takes.extract_if(.., |(from, ..)| *from == link));
+        }
     }
 
     fn all(&mut self) -> impl Iterator<Item = &mut Transaction> {

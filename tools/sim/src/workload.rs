@@ -124,7 +124,7 @@ fn end(world: &mut World, seat: usize) {
     world.note(|| format!("client-{seat} ends transaction {} (commits: {commits})", transaction.number));
     world.shadow.enlisted.end(&transaction);
     if commits {
-        for (_, place, held) in &transaction.takes {
+        for (_, place, held) in transaction.takes.iter().chain(&transaction.doubtful) {
             if let Some(item) = delivery::item(place, held) {
                 world.shadow.accepted.entry(place.clone()).or_default().insert(item);
             }
