@@ -112,6 +112,11 @@ impl Peers {
     pub fn returning_to(&self, name: &str) -> BTreeSet<BrokerId> {
         self.statements.iter().filter(|(_, it)| it.returning_to.contains(name)).map(|(at, _)| *at).collect()
     }
+
+    /// The names of all unreachable entry brokers to which members return messages.
+    pub fn absent_homes(&self) -> impl Iterator<Item = &str> {
+        self.statements.values().flat_map(|it| &it.returning_to).map(String::as_str)
+    }
 }
 
 impl Network {

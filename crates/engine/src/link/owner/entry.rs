@@ -2,12 +2,13 @@
 //! unreachable, also after a restart (NET-1307).
 
 use crate::link::owner::stored::{self, Fact};
+use crate::link::owner::{home, relay};
 use crate::link::routing::demand;
 use crate::state::State;
 use crate::storage::Storage;
 use postroad_model::id::{BrokerId, StoreKey};
 use postroad_model::transit::Carried;
-use postroad_network::ownership::{KeySet, WHOLE_QUEUE};
+use postroad_network::ownership::{KeySet, Peers, WHOLE_QUEUE};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -64,6 +65,24 @@ pub(super) fn review(storage: &mut Storage, queue: StoreKey, circle: &BTreeSet<B
     }
     changed.into_iter().for_each(|(broker, name)| set_name(storage, queue, broker, name));
     forget(storage, queue, &gone);
+}
+
+/// Names the unreachable entry brokers to which other members return messages. Those that arrived here after such a broker was lost
+/// are younger, and must follow.
+pub(super) fn adopt(storage: &mut Storage, queue: StoreKey, peers: &Peers) {
+    if !relay::is_strict(&storage.state) || storage.state.stores[queue].came_from.is_empty() {
+        return;
+    }
+    for name in peers.absent_homes() {
+        let links = &mut storage.state.links;
+        let remembered = || links.rosters.all.iter().find(|(_, it)| it.name == name && !it.is_retired());
+        let id = links.named_brokers.get(name).copied().or_else(|| remembered().map(|(id, _)| *id));
+        let Some(id) = id.filter(|id| !links.is_there(*id)) else { continue };
+        if name_of(&storage.state, queue, id).is_none() {
+            set_name(storage, queue, id, Some(name.into()));
+            home::look_again(&mut storage.state, queue);
+        }
+    }
 }
 
 fn forget(storage: &mut Storage, queue: StoreKey, brokers: &[BrokerId]) {

@@ -251,6 +251,13 @@ pub(super) fn stuck(broker: &mut Broker, queue: &Arc<str>, circle: &BTreeSet<Bro
     stuck
 }
 
+/// Has a running sweep look at all messages of a queue again.
+pub(super) fn look_again(state: &mut State, queue: StoreKey) {
+    if let Some(sweep) = state.links.sweeps.get_mut(&state.stores[queue].name) {
+        sweep.next = 0;
+    }
+}
+
 /// Drops the progress of a queue's sweep. Messages on their way home stay known for the next claim.
 pub(super) fn forget(state: &mut State, queue: &Arc<str>) {
     if let Some(Sweep { leaving, .. }) = state.links.sweeps.remove(queue).filter(Sweep::has_leaving) {

@@ -257,7 +257,8 @@ pub(crate) fn recall_stranded(storage: &mut Storage, queue: StoreKey, id: EventI
             return true;
         }
         if home::way_to_absent(&mut storage.state, queue, home).is_none() {
-            return false;
+            // It may only be restarting.
+            return storage.state.links.network.as_mut().is_some_and(|it| it.is_just_lost(home, GRACE_MS));
         }
     }
     let state = &storage.state;

@@ -214,3 +214,36 @@ fn an_entry_broker_that_restarts_while_its_messages_return_over_a_failed_link_wa
     let shape = vec![(0, Some(5), 1), (4, Some(0), 1), (4, Some(0), 1), (1, Some(2), 2)];
     agree_if_disturbed(World::new(&shape), &deeds).unwrap();
 }
+
+#[test]
+fn a_message_at_a_dead_end_waits_for_its_entry_broker_to_restart() {
+    let outage = Outage {
+        link: 2,
+        steps: 0,
+        seconds: 2,
+        cause: Cause::Crash(1),
+        leaves: None,
+        later: None,
+        resolves: None,
+    };
+    let second = Outage { link: 3, seconds: 0, later: Some((4, 1)), ..outage };
+    let deeds = [
+        Deed::Attach { site: 1, queue: GROUPED, credit: 0 },
+        Deed::Disturb { site: 0, queue: GROUPED, name: 0, by: Disturbance::Pause(0) },
+        Deed::Disturb { site: 2, queue: GROUPED, name: 1, by: Disturbance::Outage(outage) },
+        Deed::Disturb { site: 1, queue: GROUPED, name: 0, by: Disturbance::Outage(second) },
+    ];
+    let shape = vec![(0, None, 1), (0, None, 1), (2, Some(3), 1), (5, Some(0), 1)];
+    agree_if_disturbed(World::new(&shape), &deeds).unwrap();
+}
+
+#[test]
+fn a_new_owner_returns_the_message_that_it_got_after_its_entry_broker_was_lost() {
+    let deeds = [
+        attach(0, 0),
+        absent(2, SOLO, 1, Absence { broker: 3, ..CRASH }),
+        absent(1, GROUPED, 0, Absence { broker: 9, restarts: Some(3), moves_to: Some(1), ..ISOLATION }),
+    ];
+    let shape = vec![(0, None, 1), (0, None, 1), (2, Some(3), 1)];
+    agree_if_disturbed(World::new(&shape).at_compatibility_0_4(), &deeds).unwrap();
+}
