@@ -324,3 +324,19 @@ fn agree(world: World, deeds: &[Deed]) -> Result<(), TestCaseError> {
     prop_assert_eq!(linked, alone);
     Ok(())
 }
+
+#[test]
+fn a_store_whose_identity_begins_like_a_ticket_does_not_cost_a_message_its_place() {
+    let attach = |site, subscription, credit| Deed::Attach { site, subscription, selects: false, credit };
+    let deeds = [
+        Deed::Rest,
+        attach(2, 1, 1_000),
+        attach(2, 2, 1_000),
+        Deed::Convert(2),
+        Deed::Convert(0),
+        attach(0, 1, 0),
+        Deed::Publish { site: 0, topic: 2, count: 2, retain: false, is_cut: false },
+    ];
+    let shape = vec![(0, None, 1_000), (0, Some(1), 1), (0, None, 1), (0, None, 1)];
+    agree(World::new(&shape, 2), &deeds).unwrap();
+}

@@ -478,9 +478,10 @@ fn ticket_for(queue: &Store, id: EventId) -> StoreUid {
 /// The place that a message had in this queue. Takes its ticket off `path`.
 fn place_in(queue: &Store, origin: Origin, path: &mut Vec<StoreUid>) -> Option<EventId> {
     let named = path.first().and_then(|ticket| Some(u64::from_be_bytes(*ticket.0.last_chunk()?)));
-    let id = named.filter(|id| path[0] == ticket_for(queue, *id)).inspect(|_| drop(path.drain(..1)));
-    let id = id.or_else(|| (queue.identity_at(origin.event) == origin.store).then_some(origin.event));
-    id.filter(|id| (1..queue.next_id).contains(id))
+    let was_given = |id: &EventId| (1..queue.next_id).contains(id);
+    let id = named.filter(|id| was_given(id) && path[0] == ticket_for(queue, *id));
+    let id = id.inspect(|_| drop(path.drain(..1)));
+    id.or_else(|| Some(origin.event).filter(|id| was_given(id) && queue.identity_at(*id) == origin.store))
 }
 
 /// Stores a message that has come home. One that has a place there was admitted before, so it needs no room.
