@@ -475,7 +475,8 @@ impl Network {
             .any(|id| !id.is_foreign() && !self.ways.graph.is_joined(id) && !self.ways.graph.is_leaf(id))
     }
 
-    /// Whether links connected a broker with this one less than `ms` milliseconds ago, and do not now.
+    /// Whether links connected a broker with this one less than `ms` milliseconds ago, and do not now. At a leaf that lasts until
+    /// its hubs forget the broker.
     pub fn is_just_lost(&mut self, broker: BrokerId, ms: u64) -> bool {
         let is_recent = |lost: Option<u64>| lost.is_none_or(|at| self.now < at + ms);
         self.wide.entries.broker(broker).is_some_and(|it| is_recent(it.lost)) && !self.is_joined(broker)

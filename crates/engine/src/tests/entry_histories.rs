@@ -138,7 +138,7 @@ impl World {
             }
             Deed::Widen => self.perform(NARROW, "topic news subscriptions=network"),
             Deed::Narrow if self.setting != Setting::Wide => {
-                self.perform(NARROW, "topic news subscriptions=broker")
+                self.perform(NARROW, "topic news subscriptions=broker");
             }
             Deed::Narrow => {}
             Deed::Wait => play(&mut self.net, "pass 70"),

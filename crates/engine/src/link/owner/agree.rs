@@ -144,8 +144,7 @@ fn review_doubts(broker: &mut Broker, name: &Arc<str>, key: Option<StoreKey>, pe
     let held = holding::review(&mut broker.storage, name, key, circle);
     let mut stuck = Vec::new();
     if let Some(key) = key {
-        entry::review(&mut broker.storage, key, circle);
-        entry::adopt(&mut broker.storage, key, peers);
+        entry::review(&mut broker.storage, key, peers);
         trail::block(broker, key, held.all);
         trail::follow_peers(&mut broker.storage.state, key, peers);
         stuck.extend(trail::stuck(&mut broker.storage.state, key, circle));

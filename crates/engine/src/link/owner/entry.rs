@@ -9,7 +9,7 @@ use crate::storage::Storage;
 use postroad_model::id::{BrokerId, StoreKey};
 use postroad_model::transit::Carried;
 use postroad_network::ownership::{KeySet, Peers, WHOLE_QUEUE};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// The entry brokers of one queue. Those that are known to share it have a name. The others could not take a message back.
@@ -48,8 +48,9 @@ fn set_name(storage: &mut Storage, queue: StoreKey, id: BrokerId, name: Option<A
     stored::write(storage, records);
 }
 
-/// Follows the brokers that share a queue. One that is unreachable is forgotten when the queue has no remote messages left.
-pub(super) fn review(storage: &mut Storage, queue: StoreKey, circle: &BTreeSet<BrokerId>) {
+/// Follows the brokers that share a queue. One that is unreachable is forgotten when the queue has no remote messages left, and
+/// none return to it.
+pub(super) fn review(storage: &mut Storage, queue: StoreKey, peers: &Peers) {
     let State { links, stores, .. } = &mut storage.state;
     let (Some(known), Some(network)) = (links.entry_brokers.get(&queue), links.network.as_mut()) else {
         return;
@@ -57,19 +58,22 @@ pub(super) fn review(storage: &mut Storage, queue: StoreKey, circle: &BTreeSet<B
     let (mut changed, mut gone) = (Vec::new(), Vec::new());
     for (&broker, name) in known {
         if network.is_joined(broker) {
-            let now = if circle.contains(&broker) { network.name(broker) } else { None };
+            let now = if peers.circle().contains(&broker) { network.name(broker) } else { None };
             changed.extend((now != name.as_ref()).then(|| (broker, now.cloned())));
-        } else if stores[queue].came_from.is_empty() {
+        } else if stores[queue].came_from.is_empty()
+            && peers.absent_homes().all(|it| name.as_deref() != Some(it))
+        {
             gone.push(broker);
         }
     }
     changed.into_iter().for_each(|(broker, name)| set_name(storage, queue, broker, name));
     forget(storage, queue, &gone);
+    adopt(storage, queue, peers);
 }
 
 /// Names the unreachable entry brokers to which other members return messages. Those that arrived here after such a broker was lost
 /// are younger, and must follow.
-pub(super) fn adopt(storage: &mut Storage, queue: StoreKey, peers: &Peers) {
+fn adopt(storage: &mut Storage, queue: StoreKey, peers: &Peers) {
     if !relay::is_strict(&storage.state) || storage.state.stores[queue].came_from.is_empty() {
         return;
     }

@@ -105,12 +105,17 @@ impl Publication<'_> {
         }
     }
 
-    /// Whether a home may have to guess, and would leave out a subscription that this broker holds and does not fill.
-    fn may_be_misjudged(&self) -> bool {
-        let mut homes =
-            self.subscriptions.iter().filter(|it| it.2.is_via_home).map(|it| it.2.home).peekable();
-        let is_unheard = |home| self.state.links.network.as_ref().is_none_or(|it| !it.is_complete(home));
-        homes.peek().is_some() && (homes.any(is_unheard) || entry::has_earlier_release(self.state))
+    /// The ids that keep a home from guessing that this broker has filled a subscription which it only holds. They stand last,
+    /// where release 0.3 does not cut them off. `None` if they would not be read, or are too many.
+    fn against_guesses(&self) -> Option<Vec<String>> {
+        let held: Vec<_> = self.subscriptions.iter().filter(|it| it.2.is_via_home).collect();
+        let reads = |home| self.state.links.network.as_ref().is_some_and(|it| it.follows_recalls(home));
+        let are_read = held.iter().all(|it| reads(it.2.home));
+        if held.is_empty() || !entry::has_earlier_release(self.state) {
+            return are_read.then(Vec::new);
+        }
+        let unsettled = held.iter().filter(|it| !self.is_settled(it.1, it.2));
+        (are_read && held.len() <= FEW).then(|| unsettled.map(|it| except(it.0)).collect())
     }
 
     /// The ids of the settled subscriptions. Those of which another broker may be the home come last.
@@ -182,7 +187,10 @@ fn ids_for(
     let (state, count) = (publication.state, publication.subscriptions.len());
     // A former leaf has published to subscriptions that it may still not know.
     let is_router = !state.links.is_leaf() && state.topics.network.leaf_until == 0;
-    let is_many = is_router && count > 0 && count + fillings.len() > FEW && !publication.may_be_misjudged();
+    let last = (is_router && count > 0 && count + fillings.len() > FEW)
+        .then(|| publication.against_guesses())
+        .flatten();
+    let is_many = last.is_some();
     // A stream may have another topic string at a home, where further subscriptions match.
     let keeps_order = is_router && topic == name && state.compatibility.has(Behaviour::SubscriptionStart);
     let may_say_all = (is_many || keeps_order) && network::is_of_network(state, topic);
@@ -190,5 +198,6 @@ fn ids_for(
     let first = if exceptions.is_some() { Some(ALL) } else { is_many.then_some(UNCUT) };
     let settled = if is_many && exceptions.is_some() { Vec::new() } else { publication.settled() };
     let listed = exceptions.into_iter().flatten().chain(settled).chain(fillings);
-    first.map(str::to_owned).into_iter().chain(listed).chain(is_many.then(|| MANY.to_owned())).collect()
+    let last = last.into_iter().flatten().chain(is_many.then(|| MANY.to_owned()));
+    first.map(str::to_owned).into_iter().chain(listed).chain(last).collect()
 }

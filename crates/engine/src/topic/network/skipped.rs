@@ -92,6 +92,7 @@ impl Skipped {
     pub(super) fn was_left_to_home(&self, register: &Register, now: u64) -> bool {
         let (id, need): (Arc<str>, _) = (register.id().into(), need(register.home, &register.filter));
         let is_older = register.line.max(register.after) <= self.tracked_since
+            && !self.skipped_at.contains_key(UNKNOWN)
             && self.by_id.get(UNKNOWN).is_some_and(|needs| needs.contains(&need));
         let is_current = |need: &Need| !self.doubted.contains_key(&(Arc::clone(&id), need.clone()));
         let is_skipped = self.by_id.get(&id).is_some_and(|needs| needs.iter().any(is_current));
@@ -167,14 +168,22 @@ pub(super) fn set(storage: &mut Storage, id: &Arc<str>, needs: &BTreeSet<Need>) 
     if changes.iter().any(|(_, is_skipped)| !is_skipped) {
         state.topics.network.skipped.current_from = next_publication(state);
     }
-    let has_setting = |(_, topic): &Need| network::is_of_network(state, &state.topics.abroad.inward(topic));
-    if before.is_empty() && needs.iter().any(has_setting) {
+    if before.is_empty() && needs.iter().any(|need| may_be_passing(state, id, need)) {
         state.topics.network.skipped.skipped_at.insert(Arc::clone(id), state.now.mono);
     }
     for (need, is_skipped) in changes {
         storage.record(record(id, need, is_skipped), true);
         storage.work.end_long_step();
     }
+}
+
+/// Whether a new need may come from a table that has yet to settle, and not from a setting that this broker lacks or has lacked.
+fn may_be_passing(state: &State, id: &str, (_, topic): &Need) -> bool {
+    if id == UNKNOWN {
+        return state.topics.network.skipped.review == Review::Done;
+    }
+    // A withheld definition has the root for its topic, and may yet come over another link.
+    topic.is_empty() || network::is_of_network(state, &state.topics.abroad.inward(topic))
 }
 
 fn next_publication(state: &State) -> EventId {
@@ -199,6 +208,7 @@ pub(super) fn follow_rosters(storage: &mut Storage, is_tick: bool) -> bool {
         std::mem::replace(&mut skipped.seen, versions) != versions || skipped.review == Review::Started;
     if begins {
         skipped.review = Review::Running;
+        skipped.skipped_at.remove(UNKNOWN);
     } else if skipped.review == Review::Started {
         (skipped.review, skipped.current_from) = (Review::Done, next);
     }
