@@ -13,7 +13,7 @@ use postroad_model::id::StoreKey;
 use postroad_model::message::Incoming;
 use postroad_model::refusal::Refusal;
 use postroad_model::settings::BrokerSettings;
-use postroad_record::{BodyPlace, FramePlace};
+use postroad_record::{BodyPlace, FramePlace, Record, append, decode_step};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
@@ -215,6 +215,16 @@ impl Broker {
     pub(super) fn start_from(&mut self, steps: Vec<Vec<u8>>) {
         self.synced = steps;
         self.start(false);
+    }
+
+    /// Starts from a journal that lacks some records.
+    pub(super) fn start_without(&mut self, is_lost: impl Fn(&Record) -> bool) {
+        let rest = |step: &Vec<u8>| {
+            let (records, mut step) = (decode_step(step).unwrap(), Vec::new());
+            records.iter().filter(|it| !is_lost(it)).for_each(|it| append(it, &mut step));
+            step
+        };
+        self.start_from(self.synced.iter().map(rest).collect());
     }
 
     /// Replaying the journal, or a snapshot, gives the durable state that there is.

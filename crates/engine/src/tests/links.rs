@@ -13,6 +13,7 @@ use postroad_model::definition::{
     BrokerAliasSettings, Definition, Direction, Initiate, LinkSettings, Noun, RemoteSettings,
 };
 use postroad_model::refusal::Code;
+use postroad_record::Record;
 use postroad_testkit::proves;
 
 /// Sends to an address, and tells what became of it.
@@ -507,7 +508,7 @@ fn a_flow_that_ended_while_the_line_was_cut_begins_again_without_alarm() {
 
 #[test]
 fn a_restored_neighbour_does_not_confirm_messages_by_the_numbers_of_an_earlier_flow() {
-    for (confirmed, in_doubt) in [(0, 4), (1, 3), (4, 1)] {
+    for (confirmed, in_doubt, forgets) in [(0, 4, false), (1, 3, false), (4, 1, false), (0, 4, true)] {
         let mut net = Network::new(&["a", "b"]);
         net.link(0, "b", 1, LinkSettings::default());
         play(&mut net, "ab: queue jobs\nb: consume C jobs\npass 1");
@@ -518,6 +519,12 @@ fn a_restored_neighbour_does_not_confirm_messages_by_the_numbers_of_an_earlier_f
         play(&mut net, "b: close C\npass 60");
         net.crash(0);
         net.brokers[0].restart_clean(true);
+        if forgets {
+            // Release 0.3 stores no such number, and a salvage can lose it.
+            net.brokers[0].start_without(|record| matches!(record, Record::NumbersUsed { .. }));
+        } else {
+            net.brokers[0].set_clock(|wall| wall - 600_000);
+        }
         net.cut();
         play(&mut net, "b: consume D jobs\npass 40");
         sent(&mut net.brokers[0], "jobs", &["lost"; 4][..confirmed]);
@@ -533,7 +540,7 @@ fn a_restored_neighbour_does_not_confirm_messages_by_the_numbers_of_an_earlier_f
         let warnings = &net.brokers[0].engine.state().links.table.values().next().unwrap().warnings;
         let lacks =
             warnings.values().filter_map(|text| text.split_once("lacks messages ")?.1.split_once(" of"));
-        let expected = (confirmed > 0).then(|| format!("4 to {}", 3 + confirmed));
+        let expected = (confirmed > 0).then(|| format!("1 to {confirmed}"));
         assert_eq!(lacks.map(|it| it.0.to_owned()).next(), expected, "{warnings:?}");
     }
     proves("LNK-10");

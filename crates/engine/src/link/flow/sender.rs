@@ -33,6 +33,8 @@ const MAX_FAREWELLS: usize = 100_000;
 const MAX_SKIPPED: u64 = 1 << 40;
 /// No flow comes to a higher number. A neighbour that names one is asked to forget its numbers.
 const HIGHEST_BELIEVED: u64 = 1 << 60;
+/// The rate at which the first number of a new flow rises with the clock. That keeps it above ended flows of which no record is left.
+const NUMBERS_PER_MS: u64 = 1_000;
 
 /// Something happened on a flow to a neighbour.
 pub(crate) fn flow_event(engine: &mut Engine, conn: ConnId, attach: FlowAttach, event: FlowEvent) {
@@ -391,7 +393,8 @@ pub(crate) fn flow_to(storage: &mut Storage, queue: StoreKey, to: &str, target: 
     let (links, flow) = (&storage.state.links, storage.state.links.outflows.next_key());
     // A renamed neighbour takes it for the flow to its former name.
     let former = links.outflows.of_queue(queue).filter(|it| links.rosters.renamed(&it.to) == Some(to));
-    let last = former.map(Outflow::last_used).fold(links.outflows.used, u64::max);
+    let by_clock = storage.state.now.wall.saturating_mul(NUMBERS_PER_MS).min(HIGHEST_BELIEVED / 2);
+    let last = former.map(Outflow::last_used).fold(links.outflows.used.max(by_clock), u64::max);
     let to = to.to_owned();
     storage.record(Record::FlowMade { flow, queue, to, target, sent: 0, told: 0 }, true);
     let floor = Record::NumbersUsed { flow: Some(flow), last };
@@ -429,7 +432,8 @@ fn begin_anew(storage: &mut Storage, key: FlowKey, conn: ConnId, stored: u64) {
     let flow = &storage.state.links.outflows[key];
     let (queue, to, target) = (flow.queue, flow.to.to_string(), flow.target.clone());
     tracing::error!(
-        code = %Code::SenderRegressed, %to, given = flow.sent, neighbour_has = stored,
+        code = %Code::SenderRegressed, %to, given = flow.sent - flow.floor,
+        neighbour_has = stored.saturating_sub(flow.floor),
         "this broker has an older state than its neighbour: was it restored from a copy? Its messages are sent again"
     );
     let text = "this broker was restored from an old copy: messages that it had sent before are sent again, and the neighbour drops those that it remembers";
@@ -457,7 +461,7 @@ fn begin_anew(storage: &mut Storage, key: FlowKey, conn: ConnId, stored: u64) {
 /// what its source still holds.
 fn neighbour_regressed(storage: &mut Storage, key: FlowKey, conn: ConnId, stored: u64) {
     let flow = &storage.state.links.outflows[key];
-    let (first, last, queue) = (stored + 1, flow.told, flow.queue);
+    let (first, last, queue) = (stored + 1 - flow.floor, flow.told - flow.floor, flow.queue);
     let join = joins::join_of(&storage.state, queue).and_then(|join| storage.state.joins.get(&join));
     let lost = "they are lost, unless it had delivered them or passed them on";
     let (of, result) = match join {
