@@ -48,9 +48,15 @@ fn set_name(storage: &mut Storage, queue: StoreKey, id: BrokerId, name: Option<A
     stored::write(storage, records);
 }
 
+/// Brings the entry brokers of a queue up to date.
+pub(super) fn review(storage: &mut Storage, queue: StoreKey, peers: &Peers) {
+    follow(storage, queue, peers);
+    adopt(storage, queue, peers);
+}
+
 /// Follows the brokers that share a queue. One that is unreachable is forgotten when the queue has no remote messages left, and
 /// none return to it.
-pub(super) fn review(storage: &mut Storage, queue: StoreKey, peers: &Peers) {
+fn follow(storage: &mut Storage, queue: StoreKey, peers: &Peers) {
     let State { links, stores, .. } = &mut storage.state;
     let (Some(known), Some(network)) = (links.entry_brokers.get(&queue), links.network.as_mut()) else {
         return;
@@ -68,7 +74,6 @@ pub(super) fn review(storage: &mut Storage, queue: StoreKey, peers: &Peers) {
     }
     changed.into_iter().for_each(|(broker, name)| set_name(storage, queue, broker, name));
     forget(storage, queue, &gone);
-    adopt(storage, queue, peers);
 }
 
 /// Names the unreachable entry brokers to which other members return messages. Those that arrived here after such a broker was lost
