@@ -39,6 +39,7 @@ pub(crate) use crate::topic::network::attach::is_consumed_elsewhere;
 pub(crate) use crate::topic::network::queue_of as network_queue_of;
 
 // A publication is admitted and stored: it may be retained, and filters may match its channel.
+pub(crate) use crate::topic::network::published::note_event as note_publication;
 pub(crate) use crate::topic::publish::copy_to_topics;
 pub(crate) use crate::topic::publish::has_no_local_topics;
 pub(crate) use crate::topic::retained::check_retained;

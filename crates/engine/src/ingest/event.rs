@@ -69,6 +69,9 @@ impl Broker {
             self.storage.record(Record::Keyed { store: key, event: id, values }, durable);
         }
         self.storage.record(Record::Stored { store: key, event }, durable);
+        if !is_queue {
+            hooks::note_publication(&mut self.storage.state, key, id);
+        }
         if let Some(event) = arrival {
             self.storage.record_arrival(key, event, false);
         }

@@ -12,7 +12,8 @@ use super::virtual_topics::configure;
 use crate::effect::Effect;
 use crate::link::routing::gossip::talk;
 use postroad_model::compatibility::Compatibility;
-use postroad_record::{Record, append, decode_step};
+use postroad_model::definition::{Backoff, DestinationPattern, LinkSettings};
+use postroad_record::Record;
 use postroad_testkit::proves;
 use proptest::prelude::*;
 
@@ -46,6 +47,8 @@ enum Deed {
     Narrow,
     /// The narrow broker gets the setting for all topics.
     Widen,
+    /// The link to the narrow broker stops a topic of the subscriptions, or admits it again.
+    Bar(bool),
     /// A pause after which unreachable brokers are forgotten.
     Wait,
     Heal,
@@ -59,6 +62,8 @@ fn deed() -> impl Strategy<Value = Deed> {
         2 => prop::option::of(0..BROKERS).prop_map(Deed::Stall),
         2 => (0..BROKERS).prop_map(Deed::Cut),
         1 => Just(Deed::Restart),
+        1 => Just(Deed::Upgrade),
+        1 => any::<bool>().prop_map(Deed::Bar),
         1 => Just(Deed::Widen),
         1 => Just(Deed::Narrow),
         1 => Just(Deed::Wait),
@@ -75,6 +80,7 @@ struct Subscription {
 struct World {
     net: Network,
     setting: Setting,
+    is_barred: bool,
     subscriptions: Vec<Subscription>,
     /// The entry broker of each publication.
     sent: Vec<usize>,
@@ -97,7 +103,7 @@ impl World {
             play(&mut net, &format!("b: consume O{n} topic://news/x durable=o{n} conn=app"));
         }
         play(&mut net, "pass 2");
-        Self { net, setting, subscriptions: Vec::new(), sent: Vec::new() }
+        Self { net, setting, is_barred: false, subscriptions: Vec::new(), sent: Vec::new() }
     }
 
     fn perform(&mut self, site: usize, line: &str) {
@@ -123,17 +129,10 @@ impl World {
             }
             Deed::Restart => restart(&mut self.net, NARROW),
             Deed::Upgrade => {
-                let earlier = |step: &Vec<u8>| {
-                    let (mut records, mut step) = (decode_step(step).unwrap(), Vec::new());
-                    records.retain(|it| {
-                        !matches!(it, Record::SubscriptionSkipped { .. } | Record::SkipsTracked { .. })
-                    });
-                    records.iter().for_each(|record| append(record, &mut step));
-                    step
-                };
-                let steps = self.net.brokers[NARROW].synced.iter().map(earlier).collect();
                 self.net.crash(NARROW);
-                self.net.brokers[NARROW].start_from(steps);
+                self.net.brokers[NARROW].start_without(|it| {
+                    matches!(it, Record::SubscriptionSkipped { .. } | Record::SkipsTracked { .. })
+                });
                 self.net.cut_at(&[NARROW]);
             }
             Deed::Widen => self.perform(NARROW, "topic news subscriptions=network"),
@@ -141,6 +140,15 @@ impl World {
                 self.perform(NARROW, "topic news subscriptions=broker");
             }
             Deed::Narrow => {}
+            Deed::Bar(is_barred) if is_barred == self.is_barred => {}
+            Deed::Bar(is_barred) => {
+                self.is_barred = is_barred;
+                let exclude = Vec::from_iter(is_barred.then(|| DestinationPattern::topic("news/secret")));
+                let backoff = Backoff { first: 200, max: 200, ..Backoff::default() };
+                let settings = LinkSettings { prefetch: 9, backoff, exclude, ..LinkSettings::default() };
+                self.net.link(1, "c", NARROW, settings);
+                play(&mut self.net, "pass 1");
+            }
             Deed::Wait => play(&mut self.net, "pass 70"),
             Deed::Heal => {
                 (self.net.down, self.net.stalled) = (None, None);
@@ -153,7 +161,7 @@ impl World {
 
     /// With `is_gapless`, a subscription gets the publications of each broker in order, and all after its first one.
     fn check(mut self, deeds: &[Deed], is_gapless: bool) -> Result<(), TestCaseError> {
-        deeds.iter().chain(&[Deed::Heal, Deed::Heal]).for_each(|deed| self.act(*deed));
+        deeds.iter().chain(&[Deed::Bar(false), Deed::Heal, Deed::Heal]).for_each(|deed| self.act(*deed));
         for (n, Subscription { site, known_from }) in self.subscriptions.iter().enumerate() {
             let got = texts(&self.net, *site, &format!("S{n}"));
             let got: Vec<usize> = got.iter().map(|text| text.parse().unwrap()).collect();
@@ -176,7 +184,11 @@ impl World {
     fn check_backlog(mut self, deeds: &[Deed], site: usize) -> Result<(), TestCaseError> {
         [Deed::Subscribe(0), Deed::Heal].into_iter().for_each(|deed| self.act(deed));
         self.perform(0, "detach S0");
-        [Deed::Heal].iter().chain(deeds).chain(&[Deed::Widen, Deed::Heal]).for_each(|deed| self.act(*deed));
+        [Deed::Heal]
+            .iter()
+            .chain(deeds)
+            .chain(&[Deed::Bar(false), Deed::Widen, Deed::Heal])
+            .for_each(|deed| self.act(*deed));
         self.perform(site, "consume S0 topic://news/# durable=s0 conn=app");
         self.subscriptions[0].site = site;
         self.check(&[], true)
@@ -209,6 +221,7 @@ proptest! {
 
     #[test]
     fn a_new_subscription_begins_without_a_gap_and_in_order(others in others(), deeds in prop::collection::vec(deed(), 5..30)) {
+        let deeds: Vec<Deed> = deeds.into_iter().filter(|deed| !matches!(deed, Deed::Upgrade | Deed::Bar(_))).collect();
         World::new(others, Setting::Wide, Compatibility::V0_4).check(&deeds, true)?;
     }
 }
@@ -281,8 +294,9 @@ fn publications_from_before_a_subscription_do_not_follow_later_ones() {
 
 #[test]
 fn a_broker_that_gets_the_setting_later_does_not_overtake_its_earlier_publications() {
-    use Deed::{Cut, Heal, Publish, Restart, Widen};
-    let histories: [&[Deed]; 3] = [
+    use Deed::{Cut, Heal, Publish, Restart, Upgrade, Wait, Widen};
+    let histories: [&[Deed]; 4] = [
+        &[Publish(NARROW), Heal, Upgrade, Heal, Wait, Widen],
         &[Publish(NARROW), Heal, Widen],
         &[Publish(NARROW), Heal, Restart, Widen],
         &[Cut(NARROW), Publish(NARROW), Widen, Restart],
@@ -298,9 +312,26 @@ fn a_broker_that_gets_the_setting_later_does_not_overtake_its_earlier_publicatio
 }
 
 #[test]
+fn a_broker_that_a_link_kept_out_for_a_moment_does_not_overtake_its_earlier_publications() {
+    use Deed::{Bar, Heal, Publish, Subscribe};
+    for others in [1, 18] {
+        let mut world = World::new(others, Setting::Wide, Compatibility::V0_4);
+        [Bar(true), Heal, Subscribe(0)].into_iter().for_each(|deed| world.act(deed));
+        play(&mut world.net, "a: detach S0\npass 2");
+        [Publish(NARROW), Bar(false), Heal, Publish(NARROW), Heal]
+            .into_iter()
+            .for_each(|deed| world.act(deed));
+        play(&mut world.net, "c: consume T topic://news/# durable=s0 conn=app\npass 15");
+        assert_eq!(texts(&world.net, NARROW, "T"), ["0", "1"], "{others}");
+    }
+}
+
+#[test]
 fn a_broker_that_has_sent_nothing_to_the_home_serves_its_consumer_without_it() {
-    use Deed::{Cut, Heal, Publish, Restart, Subscribe, Widen};
-    let histories: [(Setting, &[Deed]); 4] = [
+    use Deed::{Bar, Cut, Heal, Publish, Restart, Subscribe, Widen};
+    let histories: [(Setting, &[Deed]); 6] = [
+        (Setting::Narrow, &[Subscribe(1), Heal, Publish(NARROW), Heal, Subscribe(0), Heal, Widen]),
+        (Setting::Wide, &[Bar(true), Heal, Subscribe(0), Heal, Bar(false)]),
         (Setting::Absent, &[Subscribe(0), Heal, Widen]),
         (Setting::Narrow, &[Subscribe(0), Heal, Widen]),
         (Setting::Wide, &[Cut(NARROW), Subscribe(0), Publish(NARROW)]),
@@ -309,9 +340,42 @@ fn a_broker_that_has_sent_nothing_to_the_home_serves_its_consumer_without_it() {
     for (setting, deeds) in histories {
         let mut world = World::new(0, setting, Compatibility::V0_4);
         deeds.iter().chain(&[Heal, Cut(0)]).for_each(|deed| world.act(*deed));
-        play(&mut world.net, "pass 10\nc: consume T topic://news/# durable=s0 conn=app");
+        let last = world.subscriptions.len() - 1;
+        play(&mut world.net, &format!("pass 10\nc: consume T topic://news/# durable=s{last} conn=app"));
         play(&mut world.net, "pass 10\nc: publish topic://news/x new\npass 2");
         assert_eq!(texts(&world.net, NARROW, "T"), ["new"], "{setting:?}, {deeds:?}");
+    }
+}
+
+#[test]
+fn other_topics_and_publications_of_other_brokers_do_not_tie_a_broker_to_the_home() {
+    use Deed::{Bar, Cut, Heal, Subscribe};
+    let mut world = World::new(0, Setting::Wide, Compatibility::V0_4);
+    play(&mut world.net, "c: consume N topic://news/x\nb: consume W topic://weather");
+    [Bar(true), Heal, Subscribe(0), Heal].into_iter().for_each(|deed| world.act(deed));
+    play(&mut world.net, "b: publish topic://news/x 0{retain}\npass 5");
+    play(&mut world.net, "c: publish topic://weather rain\npass 1\nb: got W = rain\nc: got N = 0");
+    [Bar(false), Heal, Cut(0)].into_iter().for_each(|deed| world.act(deed));
+    play(&mut world.net, "pass 10\nc: consume T topic://news/# durable=s0 conn=app");
+    play(&mut world.net, "pass 10\nc: publish topic://news/x new\npass 2");
+    assert_eq!(texts(&world.net, NARROW, "T"), ["new"]);
+}
+
+#[test]
+fn a_broker_that_publishes_while_it_reconnects_fills_the_subscriptions_that_began_meanwhile() {
+    use Deed::{Cut, Heal, Publish, Step, Subscribe, Wait};
+    for away in [&[Cut(NARROW), Subscribe(0)][..], &[Cut(NARROW), Subscribe(0), Wait]] {
+        let mut world = World::new(1, Setting::Wide, Compatibility::V0_4);
+        away.iter().for_each(|deed| world.act(*deed));
+        world.net.down = None;
+        for _ in 0..100 {
+            world.net.wait(20);
+            [Publish(NARROW), Step(1)].into_iter().for_each(|deed| world.act(deed));
+        }
+        [Heal, Cut(0)].into_iter().for_each(|deed| world.act(deed));
+        play(&mut world.net, "pass 10\nc: consume T topic://news/# durable=s0 conn=app");
+        play(&mut world.net, "pass 10\nc: publish topic://news/x new\npass 2");
+        assert_eq!(texts(&world.net, NARROW, "T"), ["new"], "{away:?}");
     }
 }
 

@@ -17,7 +17,7 @@ use crate::topic::network;
 use crate::topic::network::follow::{self, Heard};
 use crate::topic::network::marks::Marks;
 use crate::topic::network::register::{self, Life, Register};
-use crate::topic::network::watch;
+use crate::topic::network::{published, watch};
 use crate::topic::settings::{self, before_wildcards};
 use postroad_model::compatibility::Behaviour;
 use postroad_model::id::{BrokerId, EventId, ObjectKey, StoreKey, StoreUid, WallMs};
@@ -55,18 +55,26 @@ pub(super) fn with_part(state: &State, before: Option<&Register>, register: &Reg
 }
 
 /// Whether this broker may have published to a subscription through its home, so that its own queue would overtake that one.
-/// Beside release 0.3 it fills the subscription all the same, because only a list of all marks would be safe there.
+/// Beside release 0.3 it fills the subscription all the same: that release would cut the list of marks, and cause duplicates.
 fn was_outsider(state: &State, register: &Register) -> bool {
-    let is_used = |key: &StoreKey| {
-        let (store, filter) = (&state.stores[*key], state.topics.abroad.inward(&register.filter));
-        store.next_id > store.expect_channel().settings.first_event_id.max(1)
-            && (state.fanout.log == Some(*key) || postroad_topics::matches(&filter, &store.name))
-    };
-    state.compatibility.has(Behaviour::SubscriptionStart)
+    let filter = state.topics.abroad.inward(&register.filter);
+    let since = state.topics.network.skipped.since(register);
+    let was_outsider = state.compatibility.has(Behaviour::SubscriptionStart)
         && register.life != Life::Volatile
-        && state.topics.network.skipped.was_left_to_home(register, state.now.mono)
-        && !has_earlier_release(state)
-        && state.fanout.log.iter().chain(state.channels.values()).any(is_used)
+        && since.is_some_and(|since| published::has_matched(state, &filter, since))
+        && !has_earlier_release(state);
+    if was_outsider && register.home != BrokerId(state.broker_id) {
+        tracing::info!(
+            subscription = %register.name, %filter,
+            "this broker keeps sending through the home of a network subscription, so that its publications stay in order"
+        );
+    }
+    was_outsider
+}
+
+/// Whether this broker is the entry broker of a publication.
+pub(super) fn enters_here(event: &StoredEvent) -> bool {
+    entry_broker(event).is_none() || event.destination().is_some()
 }
 
 pub(super) fn has_earlier_release(state: &State) -> bool {

@@ -152,9 +152,7 @@ impl Publication<'_> {
 /// The marks for a publication that leaves its entry broker from `store`.
 pub(crate) fn marks_for(state: &State, topic: &str, store: &Store, event: &StoredEvent) -> Vec<StoreUid> {
     let (shared, key) = (&state.topics.network, (event.id, store.uid));
-    if (shared.is_empty() && !network::is_on(state))
-        || (entry::entry_broker(event).is_some() && event.destination().is_none())
-    {
+    if (shared.is_empty() && !network::is_on(state)) || !entry::enters_here(event) {
         return Vec::new();
     }
     if let Some(marks) = shared.recent_marks.get(key) {

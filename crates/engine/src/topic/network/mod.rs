@@ -9,6 +9,7 @@
 //! - `entry`: which broker puts a publication into the queue;
 //! - `marks`: how that broker tells the others;
 //! - `skipped`: the subscriptions that this broker knows of and does not fill;
+//! - `published`: the topics that it has published to meanwhile;
 //! - `retained`: neighbours exchange their retained publications;
 //! - `late`: subscribers get the retained publications that they missed during a cut;
 //! - `watch`: a leaf takes part only in the subscriptions and sessions of its own clients.
@@ -18,6 +19,7 @@ pub(crate) mod entry;
 pub(crate) mod follow;
 pub(crate) mod late;
 pub(crate) mod marks;
+pub(crate) mod published;
 pub(crate) mod register;
 pub(crate) mod retained;
 mod skipped;
@@ -57,6 +59,7 @@ pub(crate) struct Shared {
     pub(crate) retained: retained::Exchange,
     late: late::Late,
     pub(crate) skipped: skipped::Skipped,
+    published: published::Published,
     recent_marks: marks::Recent,
     watches: watch::Watches,
     /// Subscriptions from before the setting of which the log has told.

@@ -6,6 +6,7 @@
 use crate::state::State;
 use crate::storage::Storage;
 use crate::topic::network::follow::DOUBT_MS;
+use crate::topic::network::published::Epoch;
 use crate::topic::network::register::{Life, Register};
 use crate::topic::network::{self, Shared};
 use crate::topic::settings::before_wildcards;
@@ -39,7 +40,8 @@ enum Review {
 /// The needs of all homes.
 #[derive(Debug, Default)]
 pub(crate) struct Skipped {
-    by_id: BTreeMap<Arc<str>, BTreeSet<Need>>,
+    /// The needs of each subscription, with the epoch since which its home takes publications from here.
+    by_id: BTreeMap<Arc<str>, BTreeMap<Need, Epoch>>,
     by_topic: BTreeMap<String, BTreeSet<Subject>>,
     /// The monotonic time since which a home is heard and seems to need nothing.
     doubted: BTreeMap<(Arc<str>, Need), u64>,
@@ -48,8 +50,6 @@ pub(crate) struct Skipped {
     review: Review,
     /// The time since which this broker stores needs; 0 if it does not, like release 0.3 and brokers without the setting.
     pub(crate) tracked_since: WallMs,
-    /// The monotonic time of the first need of each subscription, if that was since the start and not for want of the setting.
-    skipped_at: BTreeMap<Arc<str>, u64>,
     /// Publications below this id in `$topics` may have had needs that have ended since.
     pub(super) current_from: EventId,
 }
@@ -62,7 +62,7 @@ impl Skipped {
         let subjects = self.by_topic.entry(topic.clone()).or_default();
         let subject = (Arc::clone(&id), need.0);
         if is_skipped {
-            needs.insert(need);
+            needs.entry(need).or_default();
             subjects.insert(subject);
             return;
         }
@@ -70,7 +70,6 @@ impl Skipped {
         subjects.remove(&subject);
         if needs.is_empty() {
             self.by_id.remove(&id);
-            self.skipped_at.remove(&id);
         }
         if subjects.is_empty() {
             self.by_topic.remove(&topic);
@@ -80,23 +79,32 @@ impl Skipped {
     /// For a checkpoint.
     pub(super) fn visit(&self, visit: &mut dyn FnMut(Record)) {
         for (id, needs) in &self.by_id {
-            needs.iter().for_each(|need| visit(record(id, need, true)));
+            needs.keys().for_each(|need| visit(record(id, need, true)));
         }
         if self.tracked_since != 0 {
             visit(Record::SkipsTracked { since: self.tracked_since });
         }
     }
 
-    /// Whether a subscription's home has taken this broker's publications for it. That is so if it is older than the setting here,
-    /// or was skipped for another reason than a table that has yet to settle.
-    pub(super) fn was_left_to_home(&self, register: &Register, now: u64) -> bool {
-        let (id, need): (Arc<str>, _) = (register.id().into(), need(register.home, &register.filter));
-        let is_older = register.line.max(register.after) <= self.tracked_since
-            && !self.skipped_at.contains_key(UNKNOWN)
-            && self.by_id.get(UNKNOWN).is_some_and(|needs| needs.contains(&need));
-        let is_current = |need: &Need| !self.doubted.contains_key(&(Arc::clone(&id), need.clone()));
-        let is_skipped = self.by_id.get(&id).is_some_and(|needs| needs.iter().any(is_current));
-        is_older || (is_skipped && self.skipped_at.get(&id).is_none_or(|at| now >= at + DOUBT_MS))
+    /// The epoch since which a subscription's home takes the publications of this broker for it. That is so if it is skipped, or is
+    /// older than the setting here.
+    pub(super) fn since(&self, register: &Register) -> Option<Epoch> {
+        let is_older = register.line.max(register.after) <= self.tracked_since;
+        let unknown = self.by_id.get(UNKNOWN).filter(|_| is_older);
+        let unknown = unknown.and_then(|needs| needs.get(&need(register.home, &register.filter)));
+        self.current_since(&register.id().into()).into_iter().chain(unknown.copied()).min()
+    }
+
+    /// The first epoch of those needs of a subscription that are not in doubt.
+    fn current_since(&self, id: &Arc<str>) -> Option<Epoch> {
+        let needs = self.by_id.get(id)?.iter();
+        let current =
+            needs.filter(|(need, _)| !self.doubted.contains_key(&(Arc::clone(id), (*need).clone())));
+        current.map(|(_, since)| *since).min()
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.by_id.is_empty()
     }
 
     /// The subscriptions that may need a publication, by any of its topic's names. `None` if they are not known yet, or more
@@ -143,9 +151,13 @@ fn is_heard(state: &mut State, broker: BrokerId) -> bool {
 /// Replaces the needs of a subscription. One ends only after its home has been heard without it for a while.
 pub(super) fn set(storage: &mut Storage, id: &Arc<str>, needs: &BTreeSet<Need>) {
     let state = &mut storage.state;
-    let before = state.topics.network.skipped.by_id.get(id).cloned().unwrap_or_default();
-    let mut changes: Vec<(&Need, bool)> = needs.difference(&before).map(|need| (need, true)).collect();
-    for need in &before {
+    let skipped = &state.topics.network.skipped;
+    let before = skipped.by_id.get(id).cloned().unwrap_or_default();
+    let mut changes: Vec<(&Need, bool)> =
+        needs.iter().filter(|need| !before.contains_key(need)).map(|need| (need, true)).collect();
+    // A new need of a subscription continues its earlier ones.
+    let earlier = if **id == *UNKNOWN { None } else { skipped.current_since(id) };
+    for need in before.keys() {
         let (key, now) = ((Arc::clone(id), need.clone()), state.now.mono);
         let since = state.topics.network.skipped.doubted.remove(&key).unwrap_or(now);
         if needs.contains(need) {
@@ -168,22 +180,28 @@ pub(super) fn set(storage: &mut Storage, id: &Arc<str>, needs: &BTreeSet<Need>) 
     if changes.iter().any(|(_, is_skipped)| !is_skipped) {
         state.topics.network.skipped.current_from = next_publication(state);
     }
-    if before.is_empty() && needs.iter().any(|need| may_be_passing(state, id, need)) {
-        state.topics.network.skipped.skipped_at.insert(Arc::clone(id), state.now.mono);
-    }
     for (need, is_skipped) in changes {
+        let state = &mut storage.state;
+        let epoch = (is_skipped && state.topics.network.skipped.review == Review::Done).then(|| {
+            let unknown = if **id == *UNKNOWN { None } else { unknown_since(state, need) };
+            let inherited = earlier.into_iter().chain(unknown).min();
+            inherited.unwrap_or_else(|| state.topics.network.published.next_epoch())
+        });
         storage.record(record(id, need, is_skipped), true);
+        if let Some((needs, epoch)) = storage.state.topics.network.skipped.by_id.get_mut(id).zip(epoch) {
+            needs.insert(need.clone(), epoch);
+        }
         storage.work.end_long_step();
     }
 }
 
-/// Whether a new need may come from a table that has yet to settle, and not from a setting that this broker lacks or has lacked.
-fn may_be_passing(state: &State, id: &str, (_, topic): &Need) -> bool {
-    if id == UNKNOWN {
-        return state.topics.network.skipped.review == Review::Done;
+/// The first epoch of the unknown subscriptions for which a need may stand. A withheld definition can have any reachable home.
+fn unknown_since(state: &mut State, need: &Need) -> Option<Epoch> {
+    let needs = state.topics.network.skipped.by_id.get(UNKNOWN)?;
+    if !need.1.is_empty() {
+        return needs.get(need).copied();
     }
-    // A withheld definition has the root for its topic, and may yet come over another link.
-    topic.is_empty() || network::is_of_network(state, &state.topics.abroad.inward(topic))
+    needs.iter().filter(|((home, _), _)| state.links.is_there(*home)).map(|(_, since)| *since).min()
 }
 
 fn next_publication(state: &State) -> EventId {
@@ -208,7 +226,7 @@ pub(super) fn follow_rosters(storage: &mut Storage, is_tick: bool) -> bool {
         std::mem::replace(&mut skipped.seen, versions) != versions || skipped.review == Review::Started;
     if begins {
         skipped.review = Review::Running;
-        skipped.skipped_at.remove(UNKNOWN);
+        state.topics.network.published.forget();
     } else if skipped.review == Review::Started {
         (skipped.review, skipped.current_from) = (Review::Done, next);
     }
