@@ -521,6 +521,9 @@ fn a_restored_neighbour_does_not_confirm_messages_by_the_numbers_of_an_earlier_f
         net.brokers[0].restart_clean(true);
         if forgets {
             // Release 0.3 stores no such number, and a salvage can lose it.
+            let mut checkpoint = Vec::new();
+            net.brokers[0].engine.snapshot(&mut |piece| checkpoint.push(piece.to_vec()));
+            net.brokers[0].synced = checkpoint;
             net.brokers[0].start_without(|record| matches!(record, Record::NumbersUsed { .. }));
         } else {
             net.brokers[0].set_clock(|wall| wall - 600_000);
