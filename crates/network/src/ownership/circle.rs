@@ -78,10 +78,11 @@ impl Peers {
         self.statements.values().any(|it| it.claim.is_some())
     }
 
-    /// The keys that other members claim.
+    /// The keys that other members claim, and that none of them owns. A broker that hangs keeps stating a claim that it has lost.
     #[must_use]
     pub fn claimed(&self) -> KeySet {
-        KeySet::union(self.statements.values().map(Statement::claimed))
+        let owned = KeySet::union(self.statements.values().map(|it| it.owns));
+        KeySet::union(self.statements.values().map(Statement::claimed)) - owned
     }
 
     /// The keys that other members own or are about to own, or whose choice waits for messages in doubt.

@@ -247,3 +247,25 @@ fn a_new_owner_returns_the_message_that_it_got_after_its_entry_broker_was_lost()
     let shape = vec![(0, None, 1), (0, None, 1), (2, Some(3), 1)];
     agree_if_disturbed(World::new(&shape).at_compatibility_0_4(), &deeds).unwrap();
 }
+
+#[test]
+fn a_claim_that_another_broker_has_won_does_not_make_a_leaf_recall_its_messages_endlessly() {
+    let grouped = |site, credit| Deed::Attach { site, queue: GROUPED, credit };
+    let both_down = Absence {
+        steps: 6,
+        seconds: 12,
+        second: Some((5, 0)),
+        restarts: Some(2),
+        moves_to: Some(2),
+        ..QUIET
+    };
+    let deeds = [
+        absent(0, SOLO, 0, Absence { seconds: 2, ..QUIET }),
+        grouped(0, 3),
+        grouped(0, 3),
+        grouped(1, 0),
+        absent(1, GROUPED, 2, both_down),
+    ];
+    let shape = vec![(0, None, 1_000), (0, Some(1), 1), (0, Some(1), 1), (0, Some(1), 1)];
+    agree_if_disturbed(World::with_leaves(&shape, 2).at_compatibility_0_4(), &deeds).unwrap();
+}
