@@ -98,6 +98,27 @@ fn news_of_a_retirement_spares_the_messages_for_a_namesake_that_is_not_known_yet
 }
 
 #[test]
+fn a_broker_that_has_missed_a_rename_and_a_replacement_learns_the_new_name_from_its_neighbour() {
+    let mut net = row(&["a", "b", "c"]);
+    enable(&mut net.brokers[0], "b", false);
+    net.brokers[1].ask(Request::DeleteDefinition { noun: Noun::Link, name: "c".into() }).unwrap();
+    net.brokers[2].settings.name = "d".into();
+    net.crash(2);
+    net.cut();
+    net.link(1, "d", 2, LinkSettings::default());
+    pass(&mut net, 10);
+    replace(&mut net, 2);
+    sent(&mut net.brokers[0], "PAY@c", &["1"]);
+    at(&mut net, 2, "queue PAY");
+    net.apart = false;
+    pass(&mut net, 70);
+    enable(&mut net.brokers[0], "b", true);
+    pass(&mut net, 10);
+    at(&mut net, 0, "stored DLQ =");
+    at(&mut net, 2, "stored PAY = 1");
+}
+
+#[test]
 fn a_broker_without_rosters_passes_repeated_publications_on() {
     let mut net = Network::new(&["a", "b", "c"]);
     // As in a cluster with a member of an earlier release.

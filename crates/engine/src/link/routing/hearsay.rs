@@ -1,5 +1,5 @@
 //! Neighbours tell each other the rosters of brokers that are away. So a broker that is new, or was away itself, keeps publications for
-//! them too, and learns that they were retired.
+//! them too, and learns that they were renamed or retired.
 //!
 //! Hearsay only adds filters. One too many costs disk until its broker is back; one too few would lose publications.
 
@@ -9,7 +9,7 @@ use crate::engine::Engine;
 use crate::link::owner::relay::{self, Arrivals};
 use crate::link::peer::connect::Link;
 use crate::link::peer::explain;
-use crate::link::roster;
+use crate::link::roster::{self, Roster};
 use crate::manage::retire;
 use crate::storage::Storage;
 use crate::topic::receipts;
@@ -49,6 +49,9 @@ pub(crate) struct Piece {
     filters: Vec<String>,
     /// A broker that is not retired has this name, or had it. The neighbour may not have heard of that one yet.
     name_lives: bool,
+    /// Its former names. The neighbour may know it under one of them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    former: Vec<String>,
 }
 
 /// How far a neighbour was told a roster.
@@ -136,7 +139,8 @@ fn next_piece(storage: &mut Storage, conn: ConnId, id: BrokerId) -> Option<Piece
     }
     told.insert(conn, end);
     let name_lives = !links.rosters.is_retired(&roster.name);
-    Some(Piece { id, name: roster.name.clone(), term: roster.term, filters, name_lives })
+    let (name, former) = (roster.name.clone(), roster.former.clone());
+    Some(Piece { id, name, term: roster.term, filters, name_lives, former })
 }
 
 impl Word {
@@ -161,7 +165,8 @@ pub(super) fn hear_keeping(engine: &mut Engine, conn: ConnId, text: &str) {
     }
 }
 
-fn hear_roster(engine: &mut Engine, conn: ConnId, Piece { id, name, term, filters, name_lives }: Piece) {
+fn hear_roster(engine: &mut Engine, conn: ConnId, piece: Piece) {
+    let Piece { id, name, term, filters, name_lives, former } = piece;
     let state = &mut engine.broker.storage.state;
     let is_others = id != BrokerId(state.broker_id) && check_broker_name(&name).is_ok();
     if !is_others || !roster::has_rosters(state) || (name != state.settings.name && state.links.is_there(id))
@@ -173,10 +178,15 @@ fn hear_roster(engine: &mut Engine, conn: ConnId, Piece { id, name, term, filter
     let known = state.links.rosters.all.get(&id).map(|roster| roster.term);
     // A neighbour with limited rights retires nobody here.
     let term = if state.is_limited(link) { known.unwrap_or(0) } else { term.min(u32::MAX - 2) };
+    let was_renamed = |it: &Roster| {
+        former.contains(&it.name) && !it.former.contains(&name) && !it.is_retired() && it.term == term
+    };
+    let was_renamed = !state.is_limited(link) && state.links.rosters.all.get(&id).is_some_and(was_renamed);
     let filters: Vec<String> =
         filters.into_iter().filter(|filter| may_go_there(&engine.broker, link, filter)).collect();
     match known {
         Some(known) if term < known => return,
+        Some(_) if was_renamed => roster::meet(engine.storage(), id, &name, false),
         Some(_) => roster::set_term(engine.storage(), id, term),
         None => roster::remember(engine.storage(), id, &name, Vec::new(), term),
     }
