@@ -100,7 +100,9 @@ fn news_of_a_retirement_spares_the_messages_for_a_namesake_that_is_not_known_yet
 #[test]
 fn a_broker_that_has_missed_a_rename_and_a_replacement_learns_the_new_name_from_its_neighbour() {
     let mut net = row(&["a", "b", "c"]);
-    enable(&mut net.brokers[0], "b", false);
+    net.link(0, "c", 2, LinkSettings::default());
+    pass(&mut net, 2);
+    ["b", "c"].into_iter().for_each(|link| enable(&mut net.brokers[0], link, false));
     net.brokers[1].ask(Request::DeleteDefinition { noun: Noun::Link, name: "c".into() }).unwrap();
     net.brokers[2].settings.name = "d".into();
     net.crash(2);

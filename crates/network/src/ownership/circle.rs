@@ -78,11 +78,13 @@ impl Peers {
         self.statements.values().any(|it| it.claim.is_some())
     }
 
-    /// The keys that other members claim, and that none of them owns. A broker that hangs keeps stating a claim that it has lost.
+    /// The keys whose messages may still be returning from `relay`: those that other members claim. A broker that hangs keeps stating
+    /// a claim that it has lost, so keys with an owner count only if the relay itself claims them. `own` are those owned here.
     #[must_use]
-    pub fn claimed(&self) -> KeySet {
-        let owned = KeySet::union(self.statements.values().map(|it| it.owns));
-        KeySet::union(self.statements.values().map(Statement::claimed)) - owned
+    pub fn returning_from(&self, relay: BrokerId, own: KeySet) -> KeySet {
+        let owned = own | KeySet::union(self.statements.values().map(|it| it.owns));
+        let open = KeySet::union(self.statements.values().map(Statement::claimed)) - owned;
+        open | self.statements.get(&relay).map(Statement::claimed).unwrap_or_default()
     }
 
     /// The keys that other members own or are about to own, or whose choice waits for messages in doubt.

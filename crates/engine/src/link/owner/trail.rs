@@ -89,10 +89,10 @@ impl Trail {
     }
 
     /// Ends the return of the keys that nobody claims any more. `relay` is the neighbour, if it is in the circle.
-    fn follow_return(&mut self, relay: Option<BrokerId>, peers: &Peers) {
+    fn follow_return(&mut self, relay: Option<BrokerId>, peers: &Peers, own: KeySet) {
         self.has_voted = relay
             .is_some_and(|relay| peers.is_voting(relay) || (self.has_voted && !self.returning.is_empty()));
-        let ended = if relay.is_some() { self.returning - peers.claimed() } else { self.returning };
+        let ended = self.returning - relay.map(|it| peers.returning_from(it, own)).unwrap_or_default();
         self.returning = self.returning - ended;
         if self.has_voted {
             self.settled = self.settled | ended;
@@ -366,7 +366,8 @@ pub(super) fn reopen(
 
 /// Follows the neighbours on the trails of a queue, and the brokers through which its messages return.
 pub(super) fn follow_peers(state: &mut State, queue: StoreKey, peers: &Peers) {
-    let State { links, settings, now, .. } = state;
+    let State { links, settings, stores, now, .. } = state;
+    let own = stores[queue].expect_queue().routes.assignment().map(|it| *it.own()).unwrap_or_default();
     let keepers = peers.returning_to(&settings.name);
     if !keepers.is_empty() {
         links.trails.entry(queue).or_default();
@@ -392,7 +393,7 @@ pub(super) fn follow_peers(state: &mut State, queue: StoreKey, peers: &Peers) {
         if trail.presence.0 != presence {
             trail.presence = (presence, now.mono);
         }
-        trail.follow_return(peer, peers);
+        trail.follow_return(peer, peers, own);
     }
 }
 

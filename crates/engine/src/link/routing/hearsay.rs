@@ -173,6 +173,8 @@ fn hear_roster(engine: &mut Engine, conn: ConnId, piece: Piece) {
     {
         return;
     }
+    // A neighbour's word may be outdated, so it changes no name that is in use.
+    let may_rename = name != state.settings.name && state.links.heir_of(id).is_none();
     let state = &engine.broker.storage.state;
     let Some(link) = state.links.of_conn(conn) else { return };
     let known = state.links.rosters.all.get(&id).map(|roster| roster.term);
@@ -181,7 +183,8 @@ fn hear_roster(engine: &mut Engine, conn: ConnId, piece: Piece) {
     let was_renamed = |it: &Roster| {
         former.contains(&it.name) && !it.former.contains(&name) && !it.is_retired() && it.term == term
     };
-    let was_renamed = !state.is_limited(link) && state.links.rosters.all.get(&id).is_some_and(was_renamed);
+    let was_renamed =
+        may_rename && !state.is_limited(link) && state.links.rosters.all.get(&id).is_some_and(was_renamed);
     let filters: Vec<String> =
         filters.into_iter().filter(|filter| may_go_there(&engine.broker, link, filter)).collect();
     match known {
