@@ -145,7 +145,7 @@ impl LocalQueue {
         Self { in_doubt, ..self }
     }
 
-    /// Sets whether other brokers may hold messages from here. Later ones then need an assignment, even if no other broker is left.
+    /// Sets whether other brokers may hold messages that precede those here. These then need an assignment, even if no other broker is left.
     #[must_use]
     pub fn with_messages_elsewhere(self, has_messages_elsewhere: bool) -> Self {
         Self { has_messages_elsewhere, ..self }

@@ -121,7 +121,9 @@ pub(crate) fn review(broker: &mut Broker, name: &Arc<str>) {
     let state = &mut broker.storage.state;
     let mut homes = state.links.sweeps.get(name).map(home::Sweep::absent_homes).unwrap_or_default();
     homes.extend(state.links.holdings.homes_in_doubt(name).cloned());
-    local = local.with_returning_to(homes).with_messages_elsewhere(state.links.holdings.contains(name));
+    let are_elsewhere =
+        state.links.holdings.contains(name) || key.is_some_and(|key| entry::may_return(state, key));
+    local = local.with_returning_to(homes).with_messages_elsewhere(are_elsewhere);
     if state.links.holdings.relays_of_returns(name).next().is_some() {
         // Even a branch must answer claims, because only it knows that the relay of these messages has failed.
         local = local.with_remote_messages(true);

@@ -20,6 +20,13 @@ pub(super) fn name_of(state: &State, queue: StoreKey, broker: BrokerId) -> Optio
     state.links.entry_brokers.get(&queue)?.get(&broker)?.as_ref()
 }
 
+/// Whether a queue has messages that may have to return. Earlier ones can be at a former owner, even if no other broker is reachable.
+pub(super) fn may_return(state: &State, queue: StoreKey) -> bool {
+    relay::is_strict(state)
+        && !state.stores[queue].came_from.is_empty()
+        && state.links.entry_brokers.get(&queue).is_some_and(|known| known.values().any(Option::is_some))
+}
+
 /// A message arrives on a route.
 #[cold]
 pub(crate) fn note_arrival(storage: &mut Storage, queue: StoreKey, carried: &Carried) {

@@ -269,3 +269,23 @@ fn a_claim_that_another_broker_has_won_does_not_make_a_leaf_recall_its_messages_
     let shape = vec![(0, None, 1_000), (0, Some(1), 1), (0, Some(1), 1), (0, Some(1), 1)];
     agree_if_disturbed(World::with_leaves(&shape, 2).at_compatibility_0_4(), &deeds).unwrap();
 }
+
+#[test]
+fn a_broker_that_is_left_alone_returns_a_message_that_was_on_its_way_to_the_former_owner() {
+    let grouped = |site, credit| Deed::Attach { site, queue: GROUPED, credit };
+    let deeds = [
+        attach(1, 0),
+        attach(2, 3),
+        grouped(1, 0),
+        grouped(1, 3),
+        absent(0, SOLO, 0, Absence { broker: 10, steps: 8, seconds: 7, second: Some((2, 7)), ..CRASH }),
+        absent(
+            1,
+            GROUPED,
+            1,
+            Absence { broker: 8, steps: 10, seconds: 12, second: Some((1, 4)), moves_to: Some(0), ..CRASH },
+        ),
+    ];
+    let shape = vec![(0, None, 1), (1, None, 1), (2, None, 1), (3, Some(1), 1)];
+    agree_if_disturbed(World::new(&shape).at_compatibility_0_4(), &deeds).unwrap();
+}
