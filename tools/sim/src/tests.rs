@@ -216,10 +216,10 @@ fn a_tail_that_is_lost_unnoticed_after_an_orderly_stop_is_found() {
 #[test]
 fn bugs_of_links_are_found() {
     let bugs = [
-        (Sabotage::EarlyEffects, "numbers", 3),
-        (Sabotage::FreedAtCut, "holder", 2),
-        (Sabotage::OldLineKept, "", 1),
-        (Sabotage::NumbersInBlocks, "numbers", 45),
+        (Sabotage::EarlyEffects, "numbers", 2),
+        (Sabotage::FreedAtCut, "holder", 5),
+        (Sabotage::OldLineKept, "", 252),
+        (Sabotage::NumbersInBlocks, "numbers", 47),
     ];
     for (sabotage, rule, seed) in bugs {
         let plan = Plan { seed, sabotage, operations: 600, ..PLAN };

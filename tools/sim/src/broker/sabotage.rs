@@ -101,13 +101,7 @@ pub(super) fn sabotage_step(sabotage: Sabotage, payload: &mut Vec<u8>, late: &mu
                 it.dead.as_ref().is_some_and(|dead| dead.reason == Code::BrokerRetired.as_str())
             }))
         }),
-        Sabotage::NumbersInBlocks => {
-            for record in &mut records {
-                if let Record::FlowMade { sent, .. } = record {
-                    *sent += 100;
-                }
-            }
-        }
+        Sabotage::NumbersInBlocks => reserve_numbers(&mut records),
         Sabotage::SplitCommit => {
             let puts = records.iter().any(|record| matches!(record, Record::Stored { .. }));
             let is_take = |record: &Record| matches!(record, Record::Removed { why: Removal::Consumed, .. });
@@ -131,5 +125,18 @@ fn passed(record: &Record) -> Option<u64> {
     match record {
         Record::ObjectMoved { low, .. } => low.checked_sub(1),
         _ => None,
+    }
+}
+
+/// Lets each flow that these records make take 100 numbers above its floor for given.
+fn reserve_numbers(records: &mut [Record]) {
+    let mut floor = 0;
+    // The floor follows its flow.
+    for record in records.iter_mut().rev() {
+        match record {
+            Record::NumbersUsed { flow: Some(_), last } => floor = *last,
+            Record::FlowMade { sent, .. } => *sent = std::mem::take(&mut floor).max(*sent) + 100,
+            _ => {}
+        }
     }
 }
