@@ -3,7 +3,7 @@
 use super::links::define;
 use super::meaning::{linked, play, stuck};
 use super::network::Network;
-use super::owners::star;
+use super::owners::{part, star};
 use super::rerouting::{
     KEYS, bar, move_without_entry_broker, resolve, restart, square, stop, strict_square, texts,
 };
@@ -318,4 +318,126 @@ fn messages_go_home_if_their_entry_broker_returns_during_a_claim() {
         net.stalled = None;
         play(&mut net, "pass 3\nb: got B = 1 2");
     }
+}
+
+#[test]
+fn a_consumers_broker_that_has_restarted_delivers_its_backlog_without_its_links() {
+    for ((settings, facts), seconds) in KEYS.into_iter().flat_map(|key| [(key, 0), (key, 3)]) {
+        let mut net = strict(star());
+        play(&mut net, &format!("abcd: queue jobs {settings}\nc: consume C jobs credit=1"));
+        play(&mut net, &format!("a: publish jobs 0..2{facts}\nc: got C = 0; ack C 0"));
+        restart(&mut net, 2);
+        if seconds > 0 {
+            play(&mut net, &format!("pass {seconds}"));
+        }
+        stop(&mut net, 1);
+        play(&mut net, &format!("pass 9\nc: consume N jobs\na: publish jobs 3{facts}\npass 1"));
+        assert_eq!(texts(&net, 2, "N"), ["1", "2"]);
+        net.down = None;
+        play(&mut net, "pass 30");
+        assert_eq!(texts(&net, 2, "N"), ["1", "2", "3"]);
+    }
+}
+
+#[test]
+fn a_backlog_stays_at_its_consumers_broker_across_a_restart() {
+    for ((settings, facts), is_strict) in KEYS.into_iter().flat_map(|key| [(key, false), (key, true)]) {
+        let mut net = if is_strict { strict(star()) } else { star() };
+        play(&mut net, &format!("abcd: queue jobs {settings}\nc: consume C jobs credit=1"));
+        play(&mut net, &format!("a: publish jobs 0..2{facts}\nc: got C = 0; ack C 0"));
+        restart(&mut net, 2);
+        play(&mut net, "pass 9");
+        play(&mut net, "c: consume N jobs\npass 1\nc: got N = 1 2");
+        let state = net.brokers[2].engine.state();
+        assert_eq!(state.stores[state.queues["b"]].next_id, 1, "messages have left for their entry broker");
+    }
+}
+
+#[test]
+fn a_relay_that_has_become_the_owner_and_restarts_keeps_its_messages_behind_those_of_the_former_owner() {
+    let mut net = strict(network(&vec![(0, None, 2), (1, None, 2)]));
+    play(&mut net, "abc: queue jobs exclusive=true\nc: consume C jobs credit=0\na: publish jobs 1..4");
+    restart(&mut net, 2);
+    stop(&mut net, 2);
+    play(&mut net, "pass 9\nb: consume B jobs\npass 9\nb: got B =");
+    restart(&mut net, 1);
+    net.down = None;
+    play(&mut net, "pass 70\nb: consume N jobs\npass 30");
+    assert_eq!(texts(&net, 1, "N"), ["1", "2", "3", "4"]);
+}
+
+#[test]
+fn a_broker_that_crashes_while_its_backlog_returns_delivers_no_later_part_of_it() {
+    let mut net = strict(network(&vec![(0, None, 2_000)]));
+    play(&mut net, "ab: queue jobs exclusive=true\nb: consume B jobs credit=0\na: publish jobs 1..1200");
+    play(&mut net, "pass 1\nb: view jobs depth=1200");
+    let before = net.brokers[1].synced.len();
+    play(&mut net, "a: consume A jobs credit=0\nb: close B\npass 1\nb: view jobs depth=0");
+    let steps = net.brokers[1].synced.clone();
+    let is_halfway = |length: &usize| {
+        net.brokers[1].start_from(steps[..*length].to_vec());
+        let state = net.brokers[1].engine.state();
+        (1..1_200).contains(&state.stores[state.queues["jobs"]].log.len())
+    };
+    let length = (before..steps.len()).find(is_halfway).unwrap();
+    play(&mut net, "a: close A");
+    for has_returned in [false, true] {
+        net.down = None;
+        restart(&mut net, 1);
+        net.brokers[1].start_from(steps[..length].to_vec());
+        if has_returned {
+            play(&mut net, "pass 9\nb: view a depth=0");
+        }
+        stop(&mut net, 0);
+        restart(&mut net, 1);
+        play(&mut net, "b: consume N jobs\npass 9\nb: got N =");
+    }
+}
+
+#[test]
+fn a_relay_that_was_once_the_exclusive_owner_keeps_the_order_of_another_brokers_group() {
+    let mut net = network(&vec![(0, None, 2), (1, None, 2)]);
+    play(&mut net, "b: queue jobs exclusive=true; consume B jobs\nac: queue jobs\na: publish jobs 0");
+    play(&mut net, "b: got B = 0; ack B 0; close B; queue jobs exclusive=false\npass 9");
+    play(&mut net, "c: consume C jobs credit=1\na: publish jobs 1..5{group=g}\nc: got C = 1; ack C 1");
+    play(&mut net, "b: view jobs depth=2; queue jobs exclusive=true; consume N jobs\npass 9");
+    assert_eq!(texts(&net, 1, "N"), ["2", "3", "4", "5"]);
+}
+
+#[test]
+fn a_subscriber_at_a_relay_that_is_left_alone_gets_the_publications_there() {
+    let mut net = strict(network(&vec![(0, None, 2), (1, None, 2), (2, None, 2)]));
+    let subscribe = "topic://news durable=s conn=app";
+    play(&mut net, "abcd: topic news subscriptions=network\npass 1");
+    play(&mut net, &format!("d: consume D {subscribe} credit=0\npass 1\na: publish topic://news 1..4"));
+    part(&mut net, true);
+    play(&mut net, &format!("pass 9\nc: consume C {subscribe}\npass 9\nc: got C = 3 4"));
+}
+
+#[test]
+fn returning_messages_go_on_when_the_last_link_is_deleted() {
+    let mut net = strict(network(&vec![(0, None, 2), (1, None, 2), (2, None, 2)]));
+    play(&mut net, "abcd: queue jobs exclusive=true\nd: consume D jobs credit=0\na: publish jobs 1..4");
+    part(&mut net, true);
+    play(&mut net, "pass 9\nc: consume C jobs\npass 9\nc: got C =");
+    assert_stuck(&mut net, 2, "jobs 2: to keep their order");
+    for name in ["d", "b"] {
+        net.brokers[2].ask(Request::DeleteDefinition { noun: Noun::Link, name: name.into() }).unwrap();
+    }
+    play(&mut net, "pass 1\nc: got C = 3 4");
+}
+
+#[test]
+fn later_messages_wait_for_a_consumers_broker_that_was_renamed() {
+    let mut net = strict(star());
+    play(&mut net, "abcd: queue jobs exclusive=true\nc: consume C jobs credit=0\nb: publish jobs 1..2");
+    net.brokers[2].settings.name = "e".into();
+    restart(&mut net, 2);
+    net.link(1, "e", 2, LinkSettings::default());
+    play(&mut net, "pass 9");
+    stop(&mut net, 2);
+    play(&mut net, "pass 9\nd: consume D jobs\nb: publish jobs 3\npass 30\nd: got D =");
+    net.down = None;
+    play(&mut net, "pass 70");
+    assert_eq!(texts(&net, 3, "D"), ["1", "2", "3"]);
 }

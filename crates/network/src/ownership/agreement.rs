@@ -145,7 +145,7 @@ impl Agreement {
         for (broker, statement) in std::mem::take(&mut review.peers.statements) {
             self.others.insert(broker, Peer { statement, unreachable_since: None });
         }
-        self.foreign = (self.foreign | self.of_others(|_, it| it.owns | it.claimed())) - self.own.owns;
+        self.foreign = (self.foreign | self.taken_by_others() | review.local.forwarded) - self.own.owns;
 
         self.claims_since = self.has_claims().then(|| self.claims_since.unwrap_or(now));
         self.claims_age = self.claims_since.map_or(0, |since| now.saturating_sub(since));
@@ -212,6 +212,7 @@ impl Agreement {
         let may_send = self.name_branches(&review);
         let going =
             if may_send { changing - self.owned_by_any() - self.own.in_doubt } else { KeySet::default() };
+        out.push(Action::StoreLastOwned(self.last_owned(&review.local)));
         out.push(Action::SendHome(going));
         self.pending = Some(Box::new(PendingReview { review, wanted }));
     }
@@ -263,13 +264,27 @@ impl Agreement {
     fn open(&mut self, local: &LocalQueue) {
         self.is_open = true;
         if local.has_leftovers() {
-            // After a restart or a partition it is unknown for which owner they came.
-            self.foreign = KeySet::all();
+            // After a restart or a partition, they may have come for any other owner.
+            self.foreign = self.foreign | (KeySet::all() - local.last_owned);
         }
         // The messages of a former consumer must go home first, which takes a claim.
         let has_predecessor = self.statements().any(|(_, it)| it.has_leftovers || it.has_left);
         let whole = if has_predecessor { KeySet::default() } else { KeySet::of(WHOLE_QUEUE) };
         self.own.owns = (local.groups | whole) - self.of_others(|_, it| it.firmly_owned());
+    }
+
+    /// The keys that this broker owns, or has owned without a successor.
+    fn last_owned(&self, local: &LocalQueue) -> KeySet {
+        self.own.owns | (local.last_owned - self.foreign - self.taken_by_others())
+    }
+
+    /// The keys whose messages other brokers own or claim. The whole queue has the messages of all groups.
+    fn taken_by_others(&self) -> KeySet {
+        match self.of_others(|_, it| it.owns | it.claimed()) {
+            keys if keys.is_empty() => keys,
+            keys if keys.has(WHOLE_QUEUE) => KeySet::all(),
+            keys => keys | KeySet::of(WHOLE_QUEUE),
+        }
     }
 
     /// Whether this broker has the only consumers of a queue that is not exclusive.

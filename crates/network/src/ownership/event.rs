@@ -32,6 +32,8 @@ pub enum Action {
     KeepWishes(Box<Wishes>),
     /// Send the messages of these keys home, and reply with [`Event::SentHome`]. The set may be empty.
     SendHome(KeySet),
+    /// Store these keys, and pass them to [`LocalQueue::with_last_owned`] from now on, also after a restart.
+    StoreLastOwned(KeySet),
     /// Forget the routes that the messages of these keys have taken. Later messages may take any route.
     ForgetRoutes(KeySet),
     /// Publish this broker's statement, or withdraw it.
@@ -82,6 +84,8 @@ pub struct LocalQueue {
     pub(super) in_doubt: KeySet,
     pub(super) returning_to: BTreeSet<String>,
     pub(super) has_messages_elsewhere: bool,
+    pub(super) last_owned: KeySet,
+    pub(super) forwarded: KeySet,
 }
 
 impl LocalQueue {
@@ -149,6 +153,18 @@ impl LocalQueue {
     #[must_use]
     pub fn with_messages_elsewhere(self, has_messages_elsewhere: bool) -> Self {
         Self { has_messages_elsewhere, ..self }
+    }
+
+    /// Sets the keys that this broker was the last to own, as far as it knows. Their messages here are the oldest.
+    #[must_use]
+    pub fn with_last_owned(self, last_owned: KeySet) -> Self {
+        Self { last_owned, ..self }
+    }
+
+    /// Sets the keys of which this broker has forwarded messages that may still be at another owner. Those here are younger.
+    #[must_use]
+    pub fn with_forwarded(self, forwarded: KeySet) -> Self {
+        Self { forwarded, ..self }
     }
 
     /// Sets the names of the entry brokers whose returning messages have had to wait here.

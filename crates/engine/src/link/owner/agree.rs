@@ -2,7 +2,7 @@
 //! The rules of the agreement are in `postroad_network::ownership`.
 
 use crate::broker::Broker;
-use crate::link::owner::{doubt, entry, holding, home, relay, trail};
+use crate::link::owner::{doubt, entry, holding, home, relay, stored, trail};
 use crate::link::routing::{demand, idle};
 use crate::link::{leaf, roster};
 use crate::scheduler::Task;
@@ -42,9 +42,12 @@ pub(crate) fn review_all_soon(state: &mut State) {
     }
 }
 
-/// After a start: reviews the queues that have messages at other brokers, before a consumer here can get later ones.
+/// After a start: reviews the queues that may have earlier messages at other brokers, before a consumer here can get later ones.
 pub(crate) fn review_held(broker: &mut Broker) {
-    let queues: Vec<Arc<str>> = broker.storage.state.links.holdings.queues().cloned().collect();
+    let state = &broker.storage.state;
+    let returnable = state.stores.awake().filter(|store| entry::may_return(state, store.key));
+    let queues = returnable.map(|store| &store.name).chain(state.links.holdings.queues());
+    let queues: BTreeSet<Arc<str>> = queues.cloned().collect();
     for queue in queues {
         review(broker, &queue);
         broker.storage.work.schedule(Task::Talk);
@@ -79,6 +82,7 @@ pub(crate) fn end_all(broker: &mut Broker) {
     broker.storage.state.links.agreements.close_all();
     broker.storage.state.links.doubts.clear();
     holding::end_all(&mut broker.storage);
+    home::end_all(broker);
     while let Some(&queue) = broker.storage.state.links.trails.keys().next() {
         trail::forget_all(&mut broker.storage, queue);
     }
@@ -181,6 +185,8 @@ fn describe(broker: &Broker, key: StoreKey) -> LocalQueue {
         .defined_exclusive(queue.settings.exclusive && topics_of_queue(&store.name).is_none())
         .inheriting_settings(is_auto_created && state.compatibility.has(Behaviour::InheritedSettings))
         .with_remote_messages(!store.came_from.is_empty())
+        .with_last_owned(stored::last_owned(state, &store.name))
+        .with_forwarded(trail::forwarded_keys(state, key))
         .with_remote_consumers(queue.routes.consuming().map(|there| there.broker).collect())
         .with_exclusive_demand(
             queue.routes.consuming().filter(|it| it.is_exclusive).map(|it| it.broker).collect(),
@@ -227,6 +233,7 @@ fn perform_actions(broker: &mut Broker, circle: &BTreeSet<BrokerId>, waiting: (K
                     dispatch_again(broker, key);
                 }
             }
+            (Action::StoreLastOwned(keys), _) => stored::set_last_owned(&mut broker.storage, &name, keys),
             (Action::Assign(_) | Action::KeepWishes(_) | Action::Unassign, None) => {}
             (Action::SendHome(keys), key) => send_home(broker, &name, key, keys, circle),
             (Action::Publish(statement), _) => {
@@ -239,7 +246,7 @@ fn perform_actions(broker: &mut Broker, circle: &BTreeSet<BrokerId>, waiting: (K
                 queue = %name,
                 "a broker has not agreed in time: this one serves an exclusive queue or a group without it"
             ),
-            (Action::Forget, _) => home::forget(state, &name),
+            (Action::Forget, _) => home::forget(&mut broker.storage, &name),
         }
     }
 }

@@ -6,6 +6,7 @@ use crate::link::owner::{home, relay};
 use crate::link::routing::demand;
 use crate::state::State;
 use crate::storage::Storage;
+use postroad_model::definition::topics_of_queue;
 use postroad_model::id::{BrokerId, StoreKey};
 use postroad_model::transit::Carried;
 use postroad_network::ownership::{KeySet, Peers, WHOLE_QUEUE};
@@ -21,8 +22,10 @@ pub(super) fn name_of(state: &State, queue: StoreKey, broker: BrokerId) -> Optio
 }
 
 /// Whether a queue has messages that may have to return. Earlier ones can be at a former owner, even if no other broker is reachable.
+/// A subscriber does not wait for those (NS-7).
 pub(super) fn may_return(state: &State, queue: StoreKey) -> bool {
     relay::is_strict(state)
+        && topics_of_queue(&state.stores[queue].name).is_none()
         && !state.stores[queue].came_from.is_empty()
         && state.links.entry_brokers.get(&queue).is_some_and(|known| known.values().any(Option::is_some))
 }
@@ -111,8 +114,12 @@ fn forget(storage: &mut Storage, queue: StoreKey, brokers: &[BrokerId]) {
     }
 }
 
-/// Forgets the entry brokers of a queue that is deleted.
+/// Forgets the entry brokers of a queue that is deleted, and for which owner their messages came.
 pub(crate) fn forget_all(storage: &mut Storage, queue: StoreKey) {
+    if let Some(name) = storage.state.store(queue).map(|store| Arc::clone(&store.name)) {
+        stored::set_last_owned(storage, &name, KeySet::default());
+        home::forget_homes(storage, &name);
+    }
     let known = storage.state.links.entry_brokers.get(&queue).into_iter().flat_map(BTreeMap::keys);
     let brokers: Vec<BrokerId> = known.copied().collect();
     forget(storage, queue, &brokers);

@@ -111,9 +111,9 @@ impl Holdings {
         self.by_queue.contains_key(queue)
     }
 
-    /// Whether another broker may hold messages of a key that came from here.
-    pub(super) fn have_key(&self, queue: &str, key: u16) -> bool {
-        self.of(queue).any(|holding| holding.keys.has(key))
+    /// The keys of which another broker may hold messages that came from here.
+    pub(super) fn keys(&self, queue: &str) -> KeySet {
+        KeySet::union(self.of(queue).map(|holding| holding.keys))
     }
 
     /// The neighbours that may hold returning messages of a queue.
@@ -159,7 +159,9 @@ pub(crate) fn restore(state: &mut State) {
         let (to, target) = match fact {
             Fact::Unconsumed { to, owner } => (to, Target::Owner(owner)),
             Fact::Returning { to, home } => (to, Target::Home(home.to_owned())),
-            Fact::Trail { .. } | Fact::Entry { .. } => continue,
+            Fact::Trail { .. } | Fact::Entry { .. } | Fact::PartlyReturned { .. } | Fact::LastOwned => {
+                continue;
+            }
         };
         all.entry(queue.into()).or_default().push(Holding::new(to.into(), target, keys));
     }
@@ -174,16 +176,19 @@ pub(super) fn note_given(
     target: Target,
     keys: KeySet,
 ) {
-    let links = &mut storage.state.links;
-    let known = links.holdings.of(queue).position(|it| it.target == target && it.to == *to);
+    let links = &storage.state.links;
     let replies = || {
         let neighbour = links.named_brokers.get(to).zip(links.network.as_ref());
         neighbour.is_some_and(|(neighbour, network)| network.follows_recalls(*neighbour))
     };
-    if known.is_none() && !replies() {
-        return;
+    if links.holdings.of(queue).any(|it| it.target == target && it.to == *to) || replies() {
+        add(storage, queue, to, target, keys);
     }
-    let all = links.holdings.by_queue.entry(Arc::clone(queue)).or_default();
+}
+
+fn add(storage: &mut Storage, queue: &Arc<str>, to: &Arc<str>, target: Target, keys: KeySet) {
+    let all = storage.state.links.holdings.by_queue.entry(Arc::clone(queue)).or_default();
+    let known = all.iter().position(|it| it.target == target && it.to == *to);
     let at = known.unwrap_or_else(|| {
         all.push(Holding::new(Arc::clone(to), target, KeySet::default()));
         all.len() - 1
@@ -259,6 +264,7 @@ pub(super) fn review(
     circle: &BTreeSet<BrokerId>,
 ) -> doubt::Keys {
     let mut in_doubt = doubt::Keys::default();
+    follow_renames(storage, queue);
     let mut all = storage.state.links.holdings.by_queue.remove(queue).unwrap_or_default();
     for holding in &mut all {
         let state = &mut storage.state;
@@ -309,6 +315,22 @@ pub(super) fn review(
         storage.state.links.holdings.by_queue.insert(Arc::clone(queue), all);
     }
     in_doubt
+}
+
+/// Gives the new name of a renamed neighbour the holdings that the review drops for its former one. The heir of a retired
+/// neighbour has that name too, but none of its messages.
+fn follow_renames(storage: &mut Storage, queue: &Arc<str>) {
+    let links = &storage.state.links;
+    let left = links.holdings.of(queue).filter(|it| links.is_left_behind(&it.to));
+    let left: Vec<_> = left.map(|it| (Arc::clone(&it.to), it.target.clone(), it.keys)).collect();
+    for (former, target, keys) in left {
+        let is_dropped = reachable(&mut storage.state, &former).is_none();
+        let rosters = &storage.state.links.rosters;
+        let is_retired = rosters.all.values().any(|it| it.name == *former && it.is_retired());
+        if let Some(to) = rosters.renamed(&former).filter(|_| is_dropped && !is_retired).map(Arc::from) {
+            add(storage, queue, &to, target, keys);
+        }
+    }
 }
 
 /// Asks the neighbour about a holding. While that is unreachable, the owner is asked about the keys that have passed it.

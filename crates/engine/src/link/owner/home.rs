@@ -13,11 +13,13 @@ use crate::ingest::{Body, Candidate, Source};
 use crate::link::flow::{Outflow, receive, transit};
 use crate::link::leaf;
 use crate::link::owner::doubt::{RESOLVE, Stuck};
+use crate::link::owner::stored::{self, Fact};
 use crate::link::owner::{circle_of, entry, key_of_ungrouped, trail};
 use crate::link::peer::connect::Link;
 use crate::link::routing::{demand, no_route, replay};
 use crate::scheduler::Task;
 use crate::state::State;
+use crate::storage::Storage;
 use crate::store::Store;
 use crate::store::event_log::Hold;
 use crate::store::origins::Verdict;
@@ -32,6 +34,8 @@ use std::sync::Arc;
 const RETURNING: StoreUid = StoreUid([0xff; 16]);
 /// Messages that one turn looks at.
 const LOOKS: usize = 1_024;
+/// Milliseconds after which a broker without links tries again to release returning messages.
+const RELEASE_AGAIN_MS: u64 = 60_000;
 
 /// How far the messages of a queue have been sent home.
 #[derive(Debug, Default)]
@@ -52,8 +56,8 @@ pub(crate) struct Sweep {
     excused: usize,
     /// The names of the homes that were unreachable, by transmission queue. They stay until its messages have left.
     absent: BTreeMap<StoreKey, BTreeSet<String>>,
-    /// The entry brokers to which a sweep that is not complete has sent messages.
-    homes: BTreeSet<BrokerId>,
+    /// The entry brokers to which sweeps that are not complete have sent messages, with the keys of those sweeps. They are on disk.
+    homes: BTreeMap<BrokerId, KeySet>,
     /// Messages that were sent or passed home.
     pub(super) moves: u64,
 }
@@ -88,10 +92,21 @@ impl Sweep {
         let queue = queue.filter(|_| !keys.is_empty());
         let is_swept =
             queue.is_none_or(|queue| self.under_way.is_empty() && self.look_on(broker, queue, circle));
-        if is_swept && queue.is_some() && self.leaving.is_empty() {
-            self.homes.clear();
+        let is_complete = is_swept && self.leaving.values().map(BTreeSet::len).sum::<usize>() == self.excused;
+        if let Some(queue) = queue.filter(|_| is_complete) {
+            let name = Arc::clone(&broker.storage.state.stores[queue].name);
+            self.forget_homes(&mut broker.storage, &name, keys);
         }
-        is_swept && self.leaving.values().map(BTreeSet::len).sum::<usize>() == self.excused
+        is_complete
+    }
+
+    /// Nothing of these keys is left behind the messages that have gone home.
+    fn forget_homes(&mut self, storage: &mut Storage, queue: &str, keys: KeySet) {
+        for (&home, left) in self.homes.iter_mut().filter(|(_, left)| !(**left & keys).is_empty()) {
+            *left = *left - keys;
+            stored::write(storage, [stored::record(queue, Fact::PartlyReturned { home }, *left)]);
+        }
+        self.homes.retain(|_, left| !left.is_empty());
     }
 
     /// Whether messages on their way home may still be here.
@@ -102,6 +117,20 @@ impl Sweep {
     /// The entry brokers that must recall their keys before they send further messages.
     pub(super) fn absent_homes(&self) -> BTreeSet<String> {
         self.absent.values().flatten().cloned().collect()
+    }
+
+    /// Forgets the messages that have left their transmission queues.
+    fn forget_departed(&mut self, state: &State) {
+        self.leaving.retain(|over, ids| {
+            let Some(store) = state.store(*over).filter(|store| store.is_transmission()) else {
+                return false;
+            };
+            while ids.first().is_some_and(|id| store.log.get(*id).is_none()) {
+                ids.pop_first();
+            }
+            !ids.is_empty()
+        });
+        self.absent.retain(|over, _| self.leaving.contains_key(over));
     }
 
     /// Looks at the messages in a transmission queue whose link has failed. Those that were not sent take another route.
@@ -177,8 +206,9 @@ impl Sweep {
                         queue.routes.owners.as_ref().and_then(|it| it.key_of(queue, state.bodies.get(body)));
                     let of = of.or_else(|| key_of_ungrouped(state, &state.stores[key]).filter(|_| is_there));
                     // If this broker has all undelivered messages of an absent one, they keep their order from here.
-                    let has_all =
-                        |of| is_direct && !self.has_sent(state, key, home) && !trail::has_key(state, key, of);
+                    let has_all = |of| {
+                        is_direct && !self.has_sent(state, key, home, of) && !trail::has_key(state, key, of)
+                    };
                     if of.is_some_and(|of| self.keys.has(of) && (is_there || !has_all(of))) {
                         self.send_home(broker, (key, id), home, is_there);
                     }
@@ -191,9 +221,10 @@ impl Sweep {
     }
 
     /// Whether earlier messages of an unreachable entry broker are on their way home from here.
-    fn has_sent(&self, state: &State, queue: StoreKey, home: BrokerId) -> bool {
+    fn has_sent(&self, state: &State, queue: StoreKey, home: BrokerId, key: u16) -> bool {
         let is_awaited = |name: &Arc<str>| self.absent.values().any(|homes| homes.contains(&**name));
-        self.homes.contains(&home) || entry::name_of(state, queue, home).is_some_and(is_awaited)
+        self.homes.get(&home).is_some_and(|keys| keys.has(key))
+            || entry::name_of(state, queue, home).is_some_and(is_awaited)
     }
 
     /// Moves a message into the transmission queue that leads to its home, if there is one.
@@ -210,8 +241,13 @@ impl Sweep {
         let store = &state.stores[key];
         let extra =
             homeward(store.log[id].event(), Destination { store: store.name.to_string(), broker: name });
+        let begun = self.homes.entry(home).or_default();
+        if !(self.keys - *begun).is_empty() {
+            *begun = *begun | self.keys;
+            let record = stored::record(&store.name, Fact::PartlyReturned { home }, *begun);
+            stored::write(&mut broker.storage, [record]);
+        }
         self.note(over, replay::move_message(broker, (key, id), over, extra));
-        self.homes.insert(home);
         if !is_there {
             // The next review excuses it.
             broker.storage.work.schedule(Task::Talk);
@@ -234,14 +270,7 @@ pub(super) fn stuck(broker: &mut Broker, queue: &Arc<str>, circle: &BTreeSet<Bro
     let Some(mut sweep) = broker.storage.state.links.sweeps.remove(queue) else { return Vec::new() };
     let state = &broker.storage.state;
     sweep.excused = 0;
-    sweep.leaving.retain(|over, ids| {
-        let Some(store) = state.store(*over).filter(|store| store.is_transmission()) else { return false };
-        while ids.first().is_some_and(|id| store.log.get(*id).is_none()) {
-            ids.pop_first();
-        }
-        !ids.is_empty()
-    });
-    sweep.absent.retain(|over, _| sweep.leaving.contains_key(over));
+    sweep.forget_departed(state);
     let has_doubt = |flow: &Outflow| !flow.is_open() && !flow.given.is_empty();
     let has_failed =
         |over: &StoreKey| !is_served(state, *over) || state.links.outflows.of_queue(*over).any(has_doubt);
@@ -259,14 +288,32 @@ pub(super) fn look_again(state: &mut State, queue: StoreKey) {
 }
 
 /// Drops the progress of a queue's sweep. Messages on their way home stay known for the next claim.
-pub(super) fn forget(state: &mut State, queue: &Arc<str>) {
-    if let Some(Sweep { leaving, .. }) = state.links.sweeps.remove(queue).filter(Sweep::has_leaving) {
-        state.links.sweeps.insert(Arc::clone(queue), Sweep { leaving, ..Sweep::default() });
+pub(super) fn forget(storage: &mut Storage, queue: &Arc<str>) {
+    let Some(mut sweep) = storage.state.links.sweeps.remove(queue) else { return };
+    sweep.forget_homes(storage, queue, KeySet::all());
+    if sweep.has_leaving() {
+        let sweep = Sweep { leaving: sweep.leaving, ..Sweep::default() };
+        storage.state.links.sweeps.insert(Arc::clone(queue), sweep);
     }
 }
 
-/// After a start: finds the messages on their way home.
+/// Forgets the incomplete sweeps of a queue that is deleted.
+pub(super) fn forget_homes(storage: &mut Storage, queue: &Arc<str>) {
+    if let Some(mut sweep) = storage.state.links.sweeps.remove(queue) {
+        sweep.forget_homes(storage, queue, KeySet::all());
+        storage.state.links.sweeps.insert(Arc::clone(queue), sweep);
+    }
+}
+
+/// After a start: finds the messages on their way home, and the sweeps that were not complete.
 pub(crate) fn restore(state: &mut State) {
+    let homes = stored::all(state).filter_map(|(queue, fact, keys)| match fact {
+        Fact::PartlyReturned { home } => Some((Arc::from(queue), home, keys)),
+        _ => None,
+    });
+    for (queue, home, keys) in homes.collect::<Vec<_>>() {
+        state.links.sweeps.entry(queue).or_default().homes.insert(home, keys);
+    }
     let State { links, stores, transmission_queues, .. } = state;
     let queues = transmission_queues.iter().filter_map(|key| stores.if_awake(*key));
     for queue in queues.filter(|it| !it.name.starts_with('$') || it.name.starts_with(no_route::WAY_QUEUE)) {
@@ -398,7 +445,7 @@ pub(crate) fn resolve(broker: &mut Broker, link: &str, only: Option<&str>) -> Re
 /// there were any.
 ///
 /// # Errors
-/// If the queue does not exist here, and can't be created.
+/// If a queue does not exist here, and can't be created. The messages of the others are released.
 pub(crate) fn release(
     broker: &mut Broker,
     is_chosen: impl Fn(&State, &Destination) -> bool,
@@ -414,16 +461,37 @@ pub(crate) fn release(
         }
     }
     waiting.sort_unstable();
+    let mut outcome = Ok(!waiting.is_empty());
     for (name, _, over, id) in &waiting {
         let known = broker.storage.state.queues.get(name).copied();
-        let queue = known.map_or_else(|| transit::make_for_peers(&mut broker.storage, name), Ok)?;
+        let queue = match known.map_or_else(|| transit::make_for_peers(&mut broker.storage, name), Ok) {
+            Ok(queue) => queue,
+            Err(refusal) => {
+                outcome = Err(refusal);
+                continue;
+            }
+        };
         let mut extra = replay::without_past(broker.storage.state.stores[*over].log[*id].event());
         extra.transit =
             extra.transit.map(|it| Arc::new(Transit { destination: None, ..Transit::clone(&it) }));
         broker.storage.prove_identity(queue);
         replay::move_message(broker, (*over, *id), queue, extra);
     }
-    Ok(!waiting.is_empty())
+    outcome
+}
+
+/// Ends all returns, because the last link is deleted.
+pub(super) fn end_all(broker: &mut Broker) {
+    if let Err(refusal) = release(broker, |_, _| true) {
+        tracing::warn!(%refusal, "messages still wait to return to their entry broker, although no link is left");
+        broker.storage.work.wake_by(broker.storage.state.now.mono + RELEASE_AGAIN_MS, Task::Talk);
+    }
+    let mut sweeps = std::mem::take(&mut broker.storage.state.links.sweeps);
+    for (queue, sweep) in &mut sweeps {
+        sweep.forget_homes(&mut broker.storage, queue, KeySet::all());
+        sweep.forget_departed(&broker.storage.state);
+    }
+    broker.storage.state.links.sweeps = sweeps;
 }
 
 /// The queue and the entry broker to which a message returns, if it does.

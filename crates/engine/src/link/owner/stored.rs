@@ -18,19 +18,28 @@ pub(super) enum Fact<'a> {
     Returning { to: &'a str, home: &'a str },
     /// Messages that entered at a broker can return there.
     Entry { name: &'a str, id: BrokerId },
+    /// Some messages have returned to an entry broker, and later ones may still be here.
+    PartlyReturned { home: BrokerId },
+    /// This broker was the last owner.
+    LastOwned,
 }
 
 const UNCONSUMED: &str = "$unconsumed@";
 const RETURNING: &str = "$returning@";
 const ENTRY: &str = "$entry@";
+const PARTLY_RETURNED: &str = "$partly-returned";
+const LAST_OWNED: &str = "$owned";
+const NO_BROKER: BrokerId = BrokerId([0; 16]);
 
 /// The record of a fact about a queue. Without keys, it removes the fact.
 pub(super) fn record(queue: &str, fact: Fact<'_>, keys: KeySet) -> Record {
     let (to, owner) = match fact {
         Fact::Trail { to, owner } => (to.to_owned(), owner),
         Fact::Unconsumed { to, owner } => (format!("{UNCONSUMED}{to}"), owner),
-        Fact::Returning { to, home } => (format!("{RETURNING}{to}@{home}"), BrokerId([0; 16])),
+        Fact::Returning { to, home } => (format!("{RETURNING}{to}@{home}"), NO_BROKER),
         Fact::Entry { name, id } => (format!("{ENTRY}{name}"), id),
+        Fact::PartlyReturned { home } => (PARTLY_RETURNED.to_owned(), home),
+        Fact::LastOwned => (LAST_OWNED.to_owned(), NO_BROKER),
     };
     Record::RouteTaken { queue: queue.to_owned(), to, owner, keys: keys.to_words() }
 }
@@ -39,6 +48,22 @@ pub(super) fn record(queue: &str, fact: Fact<'_>, keys: KeySet) -> Record {
 pub(super) fn write(storage: &mut Storage, records: impl IntoIterator<Item = Record>) {
     if storage.state.level >= POLICY_LEVEL {
         records.into_iter().for_each(|record| storage.record(record, true));
+    }
+}
+
+/// The keys of a queue that this broker was the last to own.
+pub(super) fn last_owned(state: &State, queue: &str) -> KeySet {
+    let words = state.links.routes_taken.get(&(queue.to_owned(), LAST_OWNED.to_owned(), NO_BROKER));
+    words.map(|words| KeySet::from_words(words)).unwrap_or_default()
+}
+
+/// Stores those keys, if they have changed. Nothing waits for new ones, because losing them only sends their messages home.
+pub(super) fn set_last_owned(storage: &mut Storage, queue: &str, keys: KeySet) {
+    let before = last_owned(&storage.state, queue);
+    if !(before - keys).is_empty() {
+        write(storage, [record(queue, Fact::LastOwned, keys)]);
+    } else if before != keys && storage.state.level >= POLICY_LEVEL {
+        storage.record_unawaited(record(queue, Fact::LastOwned, keys));
     }
 }
 
@@ -51,6 +76,10 @@ pub(super) fn all(state: &State) -> impl Iterator<Item = (&str, Fact<'_>, KeySet
             Fact::Returning { to, home }
         } else if let Some(name) = to.strip_prefix(ENTRY) {
             Fact::Entry { name, id: *owner }
+        } else if to == PARTLY_RETURNED {
+            Fact::PartlyReturned { home: *owner }
+        } else if to == LAST_OWNED {
+            Fact::LastOwned
         } else {
             Fact::Trail { to, owner: *owner }
         };

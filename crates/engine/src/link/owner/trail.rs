@@ -313,7 +313,14 @@ pub(crate) fn note_given(storage: &mut Storage, queue: StoreKey, id: EventId, to
 /// Whether messages of a key have left a queue since its last claim.
 pub(super) fn has_key(state: &State, queue: StoreKey, key: u16) -> bool {
     state.links.trails.get(&queue).is_some_and(|trails| trails.all.iter().any(|trail| trail.keys.has(key)))
-        || state.links.holdings.have_key(&state.stores[queue].name, key)
+        || state.links.holdings.keys(&state.stores[queue].name).has(key)
+}
+
+/// The keys whose messages may have reached a known other owner from here.
+pub(super) fn forwarded_keys(state: &State, queue: StoreKey) -> KeySet {
+    let trails = state.links.trails.get(&queue).into_iter().flat_map(|trails| &trails.all);
+    KeySet::union(trails.filter(|trail| trail.owner.is_some()).map(|trail| trail.keys))
+        | state.links.holdings.keys(&state.stores[queue].name)
 }
 
 /// The keys whose messages may be on the routes over some neighbours.

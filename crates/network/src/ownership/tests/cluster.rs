@@ -152,6 +152,7 @@ impl Cluster {
                     broker.table.publish_statement(queue, statement.as_deref(), self.now);
                 }
                 Action::ForgetRoutes(keys) => broker.rerouted = broker.rerouted - keys,
+                Action::StoreLastOwned(keys) => broker.queue = broker.queue.clone().with_last_owned(keys),
                 Action::Wake => is_woken = true,
                 Action::WarnOfTimeout => broker.timeouts += 1,
                 Action::Unassign => broker.assignment = None,
