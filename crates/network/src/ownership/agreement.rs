@@ -398,10 +398,10 @@ impl Agreement {
         if self.own.claim.is_none() && !self.statements().any(is_asked) {
             return !has_new_partner;
         }
-        if !review.peers.branches.contains(&review.peers.own) {
-            let new: Vec<BrokerId> = partners.chain(with_part).filter(is_new).collect();
-            self.own.branches.extend(new);
-        }
+        // A branch has partners that are branches too if the link between them has failed.
+        let is_branch = review.peers.branches.contains(&review.peers.own);
+        let new: Vec<BrokerId> = partners.chain(with_part.filter(|_| !is_branch)).filter(is_new).collect();
+        self.own.branches.extend(new);
         true
     }
 

@@ -31,7 +31,7 @@ pub struct Statement {
     /// Groups that it asks other brokers to claim.
     pub(super) offers: Vec<(BrokerId, KeySet)>,
     pub(super) answers: Vec<Answer>,
-    /// The neighbouring branches that must answer the current claims, too. It answers for all its other branches.
+    /// The branches that must answer the current claims, too. It answers for all other branches among its neighbours.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub(super) branches: BTreeSet<BrokerId>,
     /// Keys whose route from here has changed. Their owner is asked to claim them again, which sends their messages home.

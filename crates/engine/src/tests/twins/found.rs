@@ -289,3 +289,19 @@ fn a_broker_that_is_left_alone_returns_a_message_that_was_on_its_way_to_the_form
     let shape = vec![(0, None, 1), (1, None, 1), (2, None, 1), (3, Some(1), 1)];
     agree_if_disturbed(World::new(&shape).at_compatibility_0_4(), &deeds).unwrap();
 }
+
+#[test]
+fn a_recall_ends_if_a_failed_link_has_made_branches_of_the_sender_and_its_relay() {
+    let outage = |link, steps, seconds, end| {
+        let cause = Cause::Crash(end);
+        Disturbance::Outage(Outage { link, steps, seconds, cause, leaves: None, later: None, resolves: None })
+    };
+    let deeds = [
+        Deed::Disturb { site: 0, queue: 0, name: 0, by: outage(0, 0, 0, 0) },
+        attach(1, 0),
+        Deed::Attach { site: 2, queue: GROUPED, credit: 3 },
+        Deed::Disturb { site: 0, queue: SOLO, name: 0, by: outage(4, 1, 12, 1) },
+    ];
+    let shape = vec![(0, None, 1), (0, Some(1), 1), (2, None, 1), (4, Some(5), 1)];
+    agree_if_disturbed(World::new(&shape).at_compatibility_0_4(), &deeds).unwrap();
+}
