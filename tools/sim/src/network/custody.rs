@@ -31,6 +31,8 @@ pub(super) struct Account {
     arrived: BTreeMap<u64, u64>,
     /// The name of each store.
     stores: BTreeMap<StoreKey, String>,
+    /// The id of its own broker.
+    pub(super) id: [u8; 16],
     /// The name of each broker that it has heard of.
     brokers: BTreeMap<BrokerId, String>,
     /// The queue of each flow, and the last number that it gave.
@@ -162,6 +164,7 @@ impl Account {
                 self.held.retain(|(of, id), _| of != store || !is_named(*id));
             }
             Record::StoreCreated { store, name, .. } => drop(self.stores.insert(*store, name.clone())),
+            Record::BrokerCreated { id } => self.id = *id,
             Record::BrokerKnown { id, name, .. } => drop(self.brokers.insert(*id, name.clone())),
             Record::StoreDeleted { store } => self.held.retain(|(of, _), _| of != store),
             Record::FlowMade { flow, queue, sent, .. } => drop(self.flows.insert(*flow, (*queue, *sent))),

@@ -358,6 +358,8 @@ impl Operator<'_> {
         };
         if is_excused {
             network.ledger.get_or_insert_default().lose_disk(at, &before, &network.accounts[at]);
+            // A salvage that has lost the id yields a new broker.
+            self.was_replaced[at] |= network.accounts[at].id != before.id;
             self.has_heard[at] = false;
             self.has_join &= at != JOIN.0;
         }
