@@ -86,6 +86,7 @@ fn messages_outlive_a_damaged_checkpoint_behind_freed_segments() {
     damage_checkpoint(broker, &disk);
     let (findings, mut broker) = salvaged(&disk);
     assert!(findings.lost_state, "{findings:?}");
+    assert!(findings.lost.iter().any(|lost| lost.contains("the broker's id")), "{findings:?}");
     let holding: Vec<_> = findings.stores.iter().filter(|store| store.saved > 0).collect();
     let [store] = holding[..] else { panic!("{findings:?}") };
     let name = store.what.split('\'').nth(1).unwrap();
