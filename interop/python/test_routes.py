@@ -36,6 +36,9 @@ def consumed_at_e(mesh, request):
     queue = mesh.queue(re.sub(r"\W", ".", request.node.name).strip("."), "BE")
     receiver = mesh["E"].connect().receiver(queue)
     mesh.await_routes("B", queue, **ALL)
+    # A relay whose onward flow is not open yet takes more than ten messages.
+    for relay, onward in ("AF", "CD"):
+        eventually(lambda relay=relay, onward=onward: mesh.window(relay, queue, onward), 10)
     return queue, mesh["B"].connect().sender(queue), receiver
 
 
