@@ -14,6 +14,8 @@ impl Config {
         let has_new_limits = of_limits(&broker) != of_limits(&config.broker);
         (broker.memory, broker.client_memory, broker.cache, broker.max_pending) = of_limits(&config.broker);
         broker.max_connections = config.broker.max_connections;
+        // Without the key, the next start keeps the value in effect.
+        broker.compatibility = config.broker.compatibility.and(broker.compatibility);
         let of_mqtt = |it: &LimitSettings| (it.max_session_expiry, it.show_sender, it.sys_interval);
         let mut limits = LimitSettings { sized: config.limits.sized, ..self.limits.clone() };
         (limits.max_session_expiry, limits.show_sender, limits.sys_interval) = of_mqtt(&config.limits);

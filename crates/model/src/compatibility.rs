@@ -6,6 +6,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::fmt;
+use std::str::FromStr;
 
 /// The release whose behaviour a broker has.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
@@ -13,20 +14,23 @@ pub enum Compatibility {
     /// Release 0.2. The default for a data directory that comes from 0.1 or 0.2.
     #[serde(rename = "0.2")]
     V0_2,
-    /// Release 0.3. The default for every other data directory.
+    /// Release 0.3. The default for every other data directory that has recorded no value.
     #[default]
     #[serde(rename = "0.3")]
     V0_3,
     /// Release 0.4.
     #[serde(rename = "0.4")]
     V0_4,
+    /// Release 0.5.
+    #[serde(rename = "0.5")]
+    V0_5,
 }
 
 impl Compatibility {
     /// The value that new configuration files get.
-    pub const NEWEST: Self = Self::V0_4;
+    pub const NEWEST: Self = Self::V0_5;
     /// All values, oldest first.
-    pub const ALL: [Self; 3] = [Self::V0_2, Self::V0_3, Self::V0_4];
+    pub const ALL: [Self; 4] = [Self::V0_2, Self::V0_3, Self::V0_4, Self::V0_5];
 
     /// The value as the configuration file spells it.
     #[must_use]
@@ -35,7 +39,14 @@ impl Compatibility {
             Self::V0_2 => "0.2",
             Self::V0_3 => "0.3",
             Self::V0_4 => "0.4",
+            Self::V0_5 => "0.5",
         }
+    }
+
+    /// The value with this spelling.
+    #[must_use]
+    pub fn of_version(version: &str) -> Option<Self> {
+        Self::ALL.into_iter().find(|value| value.as_str() == version)
     }
 
     /// Whether the newer form of a behaviour applies.
@@ -43,6 +54,16 @@ impl Compatibility {
     #[must_use]
     pub const fn has(self, behaviour: Behaviour) -> bool {
         self as u8 >= behaviour.change().since as u8
+    }
+}
+
+/// Reads a value of the command line: a version, or `latest`.
+impl FromStr for Compatibility {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let found = if text == "latest" { Some(Self::NEWEST) } else { Self::of_version(text) };
+        found.ok_or_else(|| format!("write one of: {}, latest", Self::ALL.map(Self::as_str).join(", ")))
     }
 }
 

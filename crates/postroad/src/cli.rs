@@ -10,7 +10,7 @@ use crate::commands::print;
 use clap::{Args, CommandFactory, Parser, Subcommand};
 use clap_complete::Shell;
 use postroad_config::{Config, Listener, LogFormat, LogSettings, Options, Preset};
-use postroad_server::{EngineThread, ServeOptions};
+use postroad_server::{Compatibility, EngineThread, ServeOptions};
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -106,9 +106,9 @@ enum Command {
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
-  postroad serve
+  postroad serve --compatibility latest
   postroad serve --config /etc/postroad.toml
-  postroad serve --preset activemq
+  postroad serve --preset activemq --compatibility latest
   postroad serve --data-dir /var/lib/postroad
   postroad serve --join a.example
 
@@ -135,6 +135,10 @@ struct ServeCommand {
     /// Without a file: start with the settings of 'postroad init' (standard), or behave like a stock ActiveMQ (activemq)
     #[arg(long, value_name = "standard|activemq", env = "POSTROAD_PRESET", conflicts_with = "config")]
     preset: Option<Preset>,
+    /// The release whose behaviour the broker has, such as 0.5, or 'latest'; overrides the configuration and a preset. The data
+    /// directory remembers it
+    #[arg(long, value_name = "VERSION|latest", env = "POSTROAD_COMPATIBILITY")]
+    compatibility: Option<Compatibility>,
     /// Without a file: require authentication, and define this administrator
     #[arg(long, value_name = "NAME", env = "POSTROAD_ADMIN_USER", conflicts_with_all = ["config", "without_logins"])]
     #[arg(
@@ -257,6 +261,7 @@ impl ServeCommand {
             isolated: self.isolated,
             engine_thread: self.engine_thread.unwrap_or_default(),
             join: self.join,
+            compatibility: self.compatibility,
         };
         let served = match config {
             Some(config) => postroad_server::serve_without_file(config, &options),

@@ -8,10 +8,8 @@
 mod cli;
 mod commands;
 
+use postroad_allocator as _;
 use std::process::ExitCode;
-
-#[global_allocator]
-static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 fn main() -> ExitCode {
     cli::Cli::read().run()

@@ -38,6 +38,7 @@ pub use crate::startup::storage::{BACKUP, StorageError, UNFINISHED_RESTORE};
 pub use crate::startup::upgrade::{PendingChange, UpgradeReport, check_upgrade};
 pub use cluster::MemberError;
 pub use postroad_engine::{LostAt, LostMessage};
+pub use postroad_model::compatibility::Compatibility;
 pub use salvage::{SalvageError, salvage};
 
 use crate::cluster::retired::Note;
@@ -85,6 +86,8 @@ pub struct ServeOptions {
     pub engine_thread: EngineThread,
     /// Members of the cluster that this broker is to join: `HOST`, `HOST:PORT` or a URL. Of no account once it is a member.
     pub join: Vec<String>,
+    /// The release whose behaviour the broker has, if not the configuration's.
+    pub compatibility: Option<Compatibility>,
 }
 
 /// Why a broker can't start, or ended.
@@ -227,6 +230,7 @@ fn serve_configured(mut config: Config, options: &ServeOptions) -> Result<(), Se
         reading = Storage::read(&config.data_dir, setup(&config, clock))?;
     }
     crate::auth::secured::note(&config)?;
+    crate::startup::compatibility::raise_preset(&mut config, &mut reading);
     if !reading.is_member() {
         let note = Note::of(&config.data_dir, &reading);
         if !config.is_isolated {
@@ -355,7 +359,9 @@ fn overridden(mut config: Config, options: &ServeOptions) -> Result<Config, Serv
         name: options.name.clone(),
         listeners: options.listeners.clone(),
         allow_open_remote: options.allow_open_remote,
+        compatibility: options.compatibility,
     };
+    config.broker.compatibility = options.compatibility.or(config.broker.compatibility);
     if let Some(container) = stats::memory_limit() {
         config.fit_into(container);
     }
@@ -388,7 +394,7 @@ fn overridden(mut config: Config, options: &ServeOptions) -> Result<Config, Serv
 
 /// The configuration that the file of a running broker would give now. Nothing is logged.
 pub(crate) fn read_again(running: &Config) -> Result<Config, ServeError> {
-    let Overrides { data_dir, name, listeners, allow_open_remote } = running.overrides.clone();
+    let Overrides { data_dir, name, listeners, allow_open_remote, compatibility } = running.overrides.clone();
     let (config_file, isolated) = (running.file.clone(), running.is_isolated);
     let options = ServeOptions {
         config_file,
@@ -397,6 +403,7 @@ pub(crate) fn read_again(running: &Config) -> Result<Config, ServeError> {
         listeners,
         allow_open_remote,
         isolated,
+        compatibility,
         ..ServeOptions::default()
     };
     tracing::subscriber::with_default(tracing::subscriber::NoSubscriber::new(), || {

@@ -12,11 +12,9 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::{Parser, Subcommand};
+use postroad_allocator as _;
 use postroad_bench::{LimitError, Relay, Storing, WriterOptions, WriterReport, write};
 use postroad_proxy::{Distance, Proxy};
-
-#[global_allocator]
-static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 /// What no broker on this machine can beat. See docs/benchmarks.md.
 #[derive(Debug, Parser)]

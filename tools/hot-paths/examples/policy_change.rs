@@ -14,9 +14,7 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// The broker's allocator.
-#[global_allocator]
-static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
+use postroad_allocator as _;
 
 const NOW: Now = Now { wall: 1_000_000, mono: 1_000 };
 const RUNS: usize = 5;

@@ -8,10 +8,8 @@
 use std::io::{self, Write};
 use std::process::ExitCode;
 
+use postroad_allocator as _;
 use postroad_hot_paths::HotPath;
-
-#[global_allocator]
-static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();

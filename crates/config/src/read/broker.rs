@@ -102,7 +102,7 @@ fn compatibility(table: &mut Table<'_>) -> Option<Compatibility> {
     table.declare_words(KEY, &Compatibility::ALL.map(Compatibility::as_str));
     let written = table.get(KEY)?;
     let text = written.get_ref().as_str();
-    let found = Compatibility::ALL.into_iter().find(|value| text == Some(value.as_str()));
+    let found = text.and_then(Compatibility::of_version);
     if found.is_none() {
         let why =
             text.map_or_else(|| "must be a string".to_owned(), |text| format!("can't be {}", quote(text)));

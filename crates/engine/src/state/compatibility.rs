@@ -13,15 +13,44 @@ use postroad_record::{MadeBy, Record};
 /// The record level of release 0.3. Existing data of a lower level comes from 0.1 or 0.2.
 const LEVEL_OF_0_3: u8 = 2;
 
+/// The key of the `Said` record that holds the value of the last start. Every release keeps that record and ignores an unknown noun,
+/// so the value needs no new record level. The noun must sort last: a page of differences ends at an unknown one.
+pub(super) const RECORDED: (&str, &str) = ("~setting", "compatibility");
+
 impl State {
     /// Whether the data comes from release 0.1 or 0.2.
     fn predates_0_3(&self) -> bool {
         let is_new = self.broker_id == [0; 16];
         self.is_upgraded_from_0_2 || (!is_new && self.level < LEVEL_OF_0_3)
     }
+
+    /// The value of the last start, or the default for data that has recorded none.
+    fn default_compatibility(&self) -> Compatibility {
+        match self.said.get(&(RECORDED.0.to_owned(), RECORDED.1.to_owned())) {
+            // An unknown value comes from a later release.
+            Some(recorded) => Compatibility::of_version(recorded).unwrap_or(Compatibility::NEWEST),
+            None if self.predates_0_3() => Compatibility::V0_2,
+            None => Compatibility::V0_3,
+        }
+    }
 }
 
 impl Storage {
+    /// Fixes the value of this start, and records it if the configuration changes it.
+    pub(super) fn adopt_compatibility(&mut self) {
+        let previous = self.state.default_compatibility();
+        let compatibility = self.state.settings.compatibility.unwrap_or(previous);
+        self.state.compatibility = compatibility;
+        if compatibility == previous {
+            return;
+        }
+        if compatibility < previous && self.state.broker_id != [0; 16] {
+            tracing::warn!(%previous, %compatibility, "the configuration lowers this data directory's compatibility");
+        }
+        let (noun, name) = (RECORDED.0.to_owned(), RECORDED.1.to_owned());
+        self.record(Record::Said { noun, name, text: compatibility.to_string() }, true);
+    }
+
     /// Raises the record level. The old level tells which release wrote the data, so that fact is recorded in the same step.
     pub(super) fn record_level(&mut self, level: u8) {
         let is_upgrade = self.state.predates_0_3() && !self.state.is_upgraded_from_0_2;
@@ -43,7 +72,7 @@ impl Engine {
     /// The value for this data if the configuration names none.
     #[must_use]
     pub fn default_compatibility(&self) -> Compatibility {
-        if self.state().predates_0_3() { Compatibility::V0_2 } else { Compatibility::V0_3 }
+        self.state().default_compatibility()
     }
 
     /// The names of the links in a scope.

@@ -46,8 +46,7 @@ impl Engine {
 
     /// The same for data that is to have at least this level.
     pub fn bootstrap_at(&mut self, started: WallMs, level: u8) {
-        let configured = self.state().settings.compatibility;
-        self.storage().state.compatibility = configured.unwrap_or_else(|| self.default_compatibility());
+        self.storage().adopt_compatibility();
         if level > self.level() {
             self.storage().record_level(level);
         }

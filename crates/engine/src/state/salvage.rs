@@ -308,7 +308,7 @@ impl Mending {
     pub fn finish(mut self, lost_state: bool, can_read: &mut dyn FnMut(&StoredBody) -> bool) -> Mended {
         self.end_orphans();
         if self.engine.state().broker_id == [0; 16] {
-            let text = "the default compatibility: if this broker ran at 0.2, write compatibility = \"0.2\" in [broker]";
+            let text = "the default compatibility: unless the configuration file names it, start with --compatibility";
             self.lost.insert(text.to_owned());
             self.lost.insert("the broker's id: linked brokers will take it for a replacement".to_owned());
         }
@@ -477,6 +477,7 @@ impl State {
         let mut said = std::mem::take(&mut self.said);
         said.retain(|(noun, name), _| match noun.as_str() {
             "queue" | "channel" => self.has_name(name),
+            noun if noun == super::compatibility::RECORDED.0 => true,
             _ => {
                 !all || self.join_names.contains_key(name)
                     || self.definitions.keys().any(|(_, known)| known == name)

@@ -81,7 +81,7 @@ dead_letter_queue = "DLQ"
 default_xmitq = "QM2"
 max_message_size = "1MiB"
 arrival_rename = "alias"
-compatibility = "0.4"
+compatibility = "0.5"
 
 [[listener]]
 protocol = "amqp"
@@ -276,7 +276,7 @@ SET AUTHREC PROFILE('@class') OBJTYPE(QUEUE) PRINCIPAL('deploy') AUTHADD(CRT)
 #[test]
 fn a_dump_of_a_queue_manager_is_imported_whole() {
     let imported = mqsc(DUMP, &options()).unwrap();
-    let expected = "[broker]\nname = \"QM7\"\nmax_message_size = \"4MiB\"\ncompatibility = \"0.4\"\n\n\
+    let expected = "[broker]\nname = \"QM7\"\nmax_message_size = \"4MiB\"\ncompatibility = \"0.5\"\n\n\
                     [[queue]]\nname = \"APP.IN\"\ncapacity = 5000\nmax_delivery_attempts = -1";
     assert_eq!(tables(&imported), expected);
     let missing = entries(&imported, Fate::Missing);

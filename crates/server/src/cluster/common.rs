@@ -8,6 +8,7 @@ use crate::cluster::Secrets;
 use crate::cluster::fencing::Former;
 use postroad_cluster::{MemberId, Replication};
 use postroad_config::{Config, DeadLetterSettings, ReplicationMode, SecurityMode, StandbyLoss, User};
+use postroad_model::compatibility::Compatibility;
 use postroad_model::definition::UserSettings;
 use postroad_model::settings::BrokerSettings;
 use serde::{Deserialize, Serialize};
@@ -116,6 +117,11 @@ impl Settings {
             replication: config.cluster.replication,
             on_standby_loss: config.cluster.on_standby_loss,
         })
+    }
+
+    /// The compatibility value that the members share, if their settings name one.
+    pub(crate) const fn compatibility(&self) -> Option<Compatibility> {
+        self.broker.compatibility
     }
 
     /// Whether confirmations wait for the standby.

@@ -4,6 +4,7 @@ use crate::cluster::duplicates::Process;
 use postroad_cluster::PROTOCOL;
 use postroad_config::{Config, SecurityMode};
 use postroad_durable::member::FORMAT;
+use postroad_model::compatibility::Compatibility;
 use postroad_model::id::BrokerId;
 use serde::{Deserialize, Serialize};
 
@@ -36,6 +37,9 @@ pub(crate) struct MemberInfo {
     /// The generation of that data.
     #[serde(default)]
     pub(crate) generation: u64,
+    /// The newest compatibility value that it knows. Releases before 0.5 name none.
+    #[serde(default)]
+    newest_compatibility: Option<String>,
 }
 
 /// Why another machine can't be a member beside this one.
@@ -52,6 +56,10 @@ pub(crate) enum Mismatch {
         "the member at {0} would get the cluster's messages without TLS: give its HTTP listener `tls = true`"
     )]
     Plain(String),
+    #[error(
+        "compatibility {0} needs release {0} or later at every member: upgrade and start the member at {1}"
+    )]
+    Compatibility(Compatibility, String),
 }
 
 impl MemberInfo {
@@ -69,6 +77,7 @@ impl MemberInfo {
             site: config.cluster.site.clone(),
             broker: None,
             generation: 0,
+            newest_compatibility: Some(Compatibility::NEWEST.to_string()),
         }
     }
 
@@ -95,5 +104,24 @@ impl MemberInfo {
         } else {
             Ok(())
         }
+    }
+}
+
+/// Checks that a member can read the cluster's settings with this compatibility value. It would stop at one that it does not know.
+/// `info` is `None` for a member that has not been reached.
+pub(crate) fn check_compatibility(
+    wanted: Option<Compatibility>,
+    address: &str,
+    info: Option<&MemberInfo>,
+) -> Result<(), Mismatch> {
+    let newest = match info.and_then(|info| info.newest_compatibility.as_deref()) {
+        // An unknown value comes from a later release.
+        Some(version) => Compatibility::of_version(version).unwrap_or(Compatibility::NEWEST),
+        // Releases before 0.4 ignore the setting.
+        None => Compatibility::V0_4,
+    };
+    match wanted {
+        Some(wanted) if wanted > newest => Err(Mismatch::Compatibility(wanted, address.to_owned())),
+        _ => Ok(()),
     }
 }

@@ -35,7 +35,7 @@ pub(crate) use call::{INFO, MEMBER, PROCESS, SECRET, SPEAKS};
 pub(crate) use common::{Amendment, Common};
 pub(crate) use damage::{Lacking, MESSAGES, repair};
 pub(crate) use gate::MemberGate;
-pub(crate) use info::MemberInfo;
+pub(crate) use info::{MemberInfo, check_compatibility};
 pub(crate) use join::{Entered, advertised, is_bootstrapping, join};
 pub(crate) use lead::{FromMember, LeaderTasks};
 pub(crate) use postroad_api::MemberView;

@@ -157,7 +157,12 @@ impl Node<'_> {
             tracing::warn!(
                 "the members were started with another [security] mode: the cluster takes settings and users from this file"
             );
+            let compatibility = settings.broker.compatibility;
             let mut settings = settings.proposed_by(&self.config)?;
+            if let Err(error) = transport.check_compatibility(&self.config) {
+                tracing::warn!(%error, "the cluster keeps its compatibility");
+                settings.broker.compatibility = compatibility;
+            }
             settings.mode = self.config.security.mode;
             let amendment = Amendment::Settings(Box::new(settings.clone()));
             drop(engine.send(FromMember::Amend(amendment, tokio::sync::oneshot::channel().0)));

@@ -7,12 +7,13 @@ use crate::cluster::Common;
 use crate::cluster::call::{self, INFO, MEMBER, PROCESS, SECRET};
 use crate::cluster::duplicates::{Process, Processes};
 use crate::cluster::fencing::SUPERSEDED;
-use crate::cluster::info::MemberInfo;
+use crate::cluster::info::{MemberInfo, Mismatch, check_compatibility};
 use crate::cluster::lead::FromMember;
 use crate::reactor::tls::Certificates;
 use crate::reactor::websocket::Upgraded;
 use bytes::{Bytes, BytesMut};
 use postroad_cluster::{DEFAULT_SITE, MemberId, Packet, Replication, Sites};
+use postroad_config::Config;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::IoSlice;
@@ -234,6 +235,16 @@ impl Transport {
     /// The facts of another one.
     pub(crate) fn info_of(&self, member: MemberId) -> Option<MemberInfo> {
         self.own.known().infos.get(&member).cloned()
+    }
+
+    /// Checks that every other member knows the compatibility value of a file, if that would raise the cluster's.
+    pub(crate) fn check_compatibility(&self, file: &Config) -> Result<(), Mismatch> {
+        let current = self.common().settings.broker.compatibility;
+        let wanted = file.broker.compatibility.filter(|wanted| Some(*wanted) > current);
+        let mut others = self.addresses().into_iter().filter(|(member, _)| *member != self.me());
+        others.try_for_each(|(member, address)| {
+            check_compatibility(wanted, &address, self.info_of(member).as_ref())
+        })
     }
 
     /// These are the members, and where each is reached.

@@ -7,7 +7,7 @@ use crate::cluster::fencing::{self, SUPERSEDED};
 use crate::cluster::takeover::{Step, TAKEOVER, is_frozen};
 use crate::cluster::{
     Amendment, Change, FromMember, INFO, Lacking, MEMBER, MESSAGES, MemberGate, MemberInfo, MemberView,
-    PACKETS, PROCESS, RELAY, SECRET, SPEAKS, STATE, TWIN, send_state,
+    PACKETS, PROCESS, RELAY, SECRET, SPEAKS, STATE, TWIN, check_compatibility, send_state,
 };
 use crate::reactor::protocols::{AMQP, PROTOCOLS};
 use crate::reactor::websocket::Upgraded;
@@ -102,6 +102,9 @@ pub(super) async fn join(app: App, _: NoParams, Json(joining): Json<Joining>) ->
             return Err(conflict(&format!("'{url}' is no address of a member: write http(s)://HOST:PORT")));
         }
     }
+    let knows = |compatibility| {
+        check_compatibility(compatibility, &info.address, Some(&info)).map_err(|mismatch| conflict(&mismatch))
+    };
     let Some(gate) = &app.info.gate else {
         let Some(Founder { info: mut own, found }) = app.info.founder.clone() else {
             return Err(ApiError::unavailable("this broker can't become a member of a cluster"));
@@ -111,11 +114,13 @@ pub(super) async fn join(app: App, _: NoParams, Json(joining): Json<Joining>) ->
         }
         own.check(&info).map_err(|mismatch| conflict(&mismatch))?;
         TooOld::check(info.level, own.level).map_err(|old| conflict(&old))?;
+        knows(Some(app.info.compatibility))?;
         // A broker that stops founds nothing.
         let _ = found.send(own.address);
         return Err(ApiError::unavailable("the broker becomes the first member of a cluster: try again"));
     };
     gate.transport().info().check(&info).map_err(|mismatch| conflict(&mismatch))?;
+    knows(gate.transport().common().settings.compatibility())?;
     let member =
         gate.ask(|answer| FromMember::Change(Change::Admit(info.address, info.level), answer)).await?;
     let member = member.map_err(|refusal| match refusal {

@@ -168,7 +168,8 @@ impl Broker {
         let (to_engine, inbox) = EngineHandle::new();
         let (admin, admin_inbox) = mpsc::channel(ADMIN_CALLS);
         let (admin, reloads) = AdminHandle::new(admin).with_reloads();
-        admin.read_file(config, &applied);
+        let in_effect = super::compatibility::in_effect(config, compatibility);
+        admin.read_file(&in_effect, &applied);
         let logins =
             Logins::new(config.security.mode, users).with_engine(admin.clone(), config.proxy.clone());
         let (audit, audit_writer) = Audit::new(config);
@@ -183,7 +184,6 @@ impl Broker {
         let further = threads.further();
         let transport = gate.as_ref().map(|gate| gate.transport().clone());
         let fence = Fence::new(config, transport.clone(), (engine.engine(), to_engine.clone()))?;
-        let in_effect = with_compatibility(config, compatibility);
         let reactor = Reactor::new(&in_effect, certificates.clone(), transport, threads);
         let addresses: Vec<_> = bound.iter().map(|b| (b.protocol, b.address)).collect();
         let info = ServerInfo {
@@ -257,6 +257,7 @@ impl Broker {
                     .settings
                     .proposed_by(config)
                     .map_err(|error| error.to_string())?;
+                gate.transport().check_compatibility(config).map_err(|error| error.to_string())?;
                 let amended = gate.amend(Amendment::Settings(Box::new(settings.clone()))).await;
                 amended.ok_or("the members have not confirmed the new settings: reload again")?;
                 (Config { broker: settings.broker_of(config), ..settings.at(config) }, settings.logins())
@@ -380,13 +381,6 @@ pub(crate) fn set_keepalive(
         result.map_err(|source| ServeError::Bind { address: address.to_string(), source })?;
     }
     Ok(())
-}
-
-/// The configuration with the compatibility in effect, which may come from the data directory.
-fn with_compatibility(config: &Config, compatibility: Compatibility) -> Config {
-    let mut config = config.clone();
-    config.broker.compatibility = Some(compatibility);
-    config
 }
 
 pub(crate) fn bind_one(listener: &Listener) -> Result<Bound, ServeError> {
