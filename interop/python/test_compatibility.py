@@ -474,7 +474,7 @@ def is_available(row):
 
 
 @pytest.mark.parametrize("name", [name for name, (row, *_) in PROBES.items() if is_available(row)])
-@pytest.mark.parametrize("variant", ["released", "upgraded"] if "POSTROAD_BEFORE" in os.environ else ["0.2", "0.3", "0.4"])
+@pytest.mark.parametrize("variant", ["released", "upgraded"] if "POSTROAD_BEFORE" in os.environ else ["0.2", "0.3", "0.4", "0.5"])
 def test_a_behaviour_is_that_of_its_release(name, variant, make_broker):
     is_configured = variant[0].isdigit()
 
