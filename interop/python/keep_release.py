@@ -10,7 +10,8 @@ import tempfile
 import types
 
 from conftest import brokers_in
-from harness import Cluster, eventually, offers, sites, sites_0_3
+from harness import Cluster, eventually, offers, sites, sites_0_3, sites_0_4
+from harness.standby import must
 
 
 def pack(folder, name, archive):
@@ -34,6 +35,7 @@ def keep_offers(make_broker, kept):
     untyped = {offer.rpartition(" ")[0] for offer in found if offer.startswith(("member ", "cluster "))}
     write_list(kept / "offers.txt", found - untyped)
     write_list(kept / "rust.txt", offers.of_rust())
+    write_list(kept / "mqi.txt", offers.of_mqi())
 
 
 def keep_pair(module, make_broker, kept):
@@ -54,6 +56,8 @@ def keep_sites(make_broker, kept):
     keep_pair(sites, make_broker, kept)
     c = keep_pair(sites_0_3, make_broker, kept).start()
     write_list(kept / "c-offers.txt", offers.of_site_c(c))
+    hub = keep_pair(sites_0_4, make_broker, kept).start()
+    write_list(kept / "e-offers.txt", offers.of_site_e(hub))
 
 
 def keep_cluster(make_broker, kept):
@@ -72,9 +76,27 @@ def keep_cluster(make_broker, kept):
         pack(member.data, "data", kept / f"member-{number}.tar.gz")
 
 
+def keep_standby(make_broker, kept):
+    """Keep two sites after a planned switch, as a crash leaves them."""
+    east, west = sites_0_4.make_standby(make_broker)
+    west.arguments = ["--join", east.api.root]
+    east.start()
+    west.start()
+    sites_0_4.await_roles(east, east="active", west="standby")
+    must(east, "send", "jobs", "at east")
+    eventually(lambda: east.cli("site", "switch", "west").returncode, 0)
+    sites_0_4.await_roles(west, east="standby", west="active")
+    must(west, "send", "jobs", "at west")
+    write_list(kept / "standby-offers.txt", offers.of_standby(west))
+    for member in (east, west):
+        member.kill()
+    pack(east.data, "data", kept / "east.tar.gz")
+    pack(west.data, "data", kept / "west.tar.gz")
+
+
 if __name__ == "__main__":
     kept = pathlib.Path(__file__).parent / "releases" / sys.argv[1]
     kept.mkdir(exist_ok=True)
-    for keep in [keep_offers, keep_sites, keep_cluster]:
+    for keep in [keep_offers, keep_sites, keep_cluster, keep_standby]:
         with tempfile.TemporaryDirectory() as folder, brokers_in(pathlib.Path(folder), types.SimpleNamespace()) as make_broker:
             keep(make_broker, kept)

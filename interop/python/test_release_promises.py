@@ -4,12 +4,18 @@ import pathlib
 
 import pytest
 
-from harness import Cluster, eventually, offers, sites, sites_0_3
+from harness import Cluster, eventually, offers, sites, sites_0_3, sites_0_4
 from harness.mqtt import Device
+from harness.standby import must
 
 KEPT = sorted(file.parent for file in (pathlib.Path(__file__).parent / "releases").glob("*/offers.txt"))
-VERSIONS = {"115e5c04": "0.2", "6809fde4": "0.3"}
+VERSIONS = {"115e5c04": "0.2", "6809fde4": "0.3", "73bb370f": "0.4"}
 each_release = pytest.mark.parametrize("kept", KEPT, ids=lambda kept: kept.name)
+since_0_4 = pytest.mark.parametrize("kept", [kept for kept in KEPT if VERSIONS[kept.name] >= "0.4"], ids=lambda kept: kept.name)
+
+
+def listed(file):
+    return set(file.read_text().splitlines())
 
 
 @each_release
@@ -98,7 +104,7 @@ def test_a_cluster_goes_on_with_the_folders_of_its_members(kept, make_broker):
     cluster.leader().connect().sender("jobs").send("30")
     cluster.leader().restart()
     cluster.await_whole()
-    assert cluster.leader().api.must("GET", "status")["compatibility"] == VERSIONS[kept.name]
+    assert cluster.leader().api.must("GET", "status")["compatibility"] == min(VERSIONS[kept.name], "0.3")
     for member in members:
         member.configure(broker='compatibility = "0.4"')
     assert cluster.leader().cli("config", "reload").returncode == 0
@@ -153,3 +159,52 @@ def test_transactions_bridges_virtual_topics_and_network_subscriptions_are_kept(
     received = [*(receiver.accept(3) for receiver in receivers), worker.take(3)]
     assert received == [[f"{topic} {part}" for part in [1, 2, 3]] for topic in topics]
     assert sorted(client.receiver(f"news/{part}", capability="topic").receive().body for part in [1, 2]) == ["state 1", "state 2"]
+
+
+@since_0_4
+def test_the_mqi_library_has_the_symbols_of_a_release(kept):
+    assert "symbol MQPUT" in listed(kept / "mqi.txt")
+    assert listed(kept / "mqi.txt").difference(offers.of_mqi()) == set()
+
+
+@since_0_4
+@pytest.mark.parametrize("source", ["folder", "backup"])
+def test_policies_triggers_rules_and_a_leaf_are_kept(kept, source, make_broker):
+    hub, leaf = sites_0_4.make_sites(make_broker)
+    sites.unpack(kept / "f-stopped.tar.gz", leaf.folder)
+    start_from(kept, source, hub)
+    assert listed(kept / "e-offers.txt").difference(offers.of_site_e(hub)) == set()
+
+    hub.queues("work.new")
+    shown = [hub.show("queues", name) for name in ["work.inherits", "work.own", "work.new"]]
+    assert [(queue["max_delivery_attempts"], queue["ttl"], queue["capacity"]) for queue in shown] == [
+        (attempts, "36500d", 900) for attempts in [4, 2, 4]
+    ]
+    client = hub.connect()
+    assert client.receiver("work.inherits").accept(2) == ["work.inherits 1", "work.inherits 2"]
+    monitor = client.receiver("starts")
+    client.sender("billing").send("invoice")
+    assert monitor.receive().properties["postroad_trigger_process"] == "BILL"
+    for topic in ["Events.orders", "news"]:
+        client.sender(topic, capability="topic").send(f"{topic} 3", durable=True)
+    assert client.receiver(sites_0_4.VIRTUAL_QUEUE, capability="queue").accept(3) == [f"Events.orders {part}" for part in [1, 2, 3]]
+
+    there = leaf.start().connect()
+    hub.api.must("POST", "links", "F", "start")
+    assert there.receiver("inbox").accept(2) == ["inbox@F 1", "inbox@F 2"]
+    assert there.receiver("groups").accept(3) == ["group 0", "group 1", "group 2"]
+    assert sites_0_3.subscriber(leaf).accept(3) == ["news 1", "news 2", "news 3"]
+
+
+@since_0_4
+def test_a_standby_site_takes_over_with_everything(kept, make_broker):
+    east, west = members = sites_0_4.make_standby(make_broker)
+    for member, site in zip(members, ["east", "west"], strict=True):
+        sites.unpack(kept / f"{site}.tar.gz", member.folder)
+        member.launch()
+    sites_0_4.await_roles(west.await_ready(), east="standby", west="active")
+    must(west, "send", "jobs", "upgraded")
+    eventually(lambda: listed(kept / "standby-offers.txt").difference(offers.of_standby(west)), set())
+    eventually(lambda: west.cli("site", "switch", "east").returncode, 0)
+    sites_0_4.await_roles(east, east="active", west="standby")
+    assert east.connect().receiver("jobs").accept(3) == ["at east", "at west", "upgraded"]

@@ -1,6 +1,7 @@
 """Lists what a program offers to other programs: commands, flags, routes, JSON members, settings, codes, metrics and annotations."""
 
 import functools
+import pathlib
 import re
 import subprocess
 
@@ -124,6 +125,24 @@ def of_site_c(broker):
     """The JSON members of bridges and prepared transactions, of a broker that `sites_0_3` has filled."""
     for request in ["bridges/far", "transactions", "queues/ticks/scheduled"]:
         yield from members(broker.api.raw("GET", f"/api/v1/{request}").body, f"member GET {request} ")
+
+
+def of_site_e(broker):
+    """The JSON members of policies, triggers and leaves, of a broker that `sites_0_4` has filled."""
+    for request in ["policies/work", "inherited/queue/work.new", "queues/work.own", "queues/billing", "links/F"]:
+        yield from members(broker.api.raw("GET", f"/api/v1/{request}").body, f"member GET {request} ")
+
+
+def of_standby(member):
+    """The JSON members of the sites of a cluster."""
+    return members(member.api.must("GET", "sites"), "member GET sites ")
+
+
+def of_mqi():
+    """The symbols that the MQI library exports."""
+    library = pathlib.Path(BINARY).with_name("libmqm_r.so")
+    listed = subprocess.check_output(["nm", "--dynamic", "--defined-only", "--format=posix", library], text=True)
+    return [f"symbol {line.split()[0]}" for line in listed.splitlines()]
 
 
 def of_rust(root=ROOT):
