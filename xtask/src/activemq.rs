@@ -6,9 +6,10 @@ use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Mutex;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use crate::interop::MAVEN;
-use crate::report::Report;
+use crate::report::{Report, Totals};
 use crate::workspace::Workspace;
 use crate::{run, rust};
 
@@ -59,6 +60,7 @@ fn run_with(
         |line: &&str| words.is_empty() || words.iter().any(|word| class_of(line).contains(word.as_str()));
     let left = Mutex::new(classes.lines().filter(is_wanted).collect::<Vec<_>>());
     let next = || left.lock().ok()?.pop();
+    let retries = AtomicU64::new(0);
     let best_of = |line| {
         let mut results = run_class(line, &output, &broker);
         for _ in 1..tries {
@@ -66,6 +68,7 @@ fn run_with(
                 break;
             }
             println!("{} failed, and runs again", class_of(line));
+            retries.fetch_add(1, Ordering::Relaxed);
             results = run_class(line, &output, &broker);
         }
         results
@@ -78,6 +81,7 @@ fn run_with(
             .map(|worker| worker.join().map_err(|_| "a runner has panicked")?)
             .collect::<Result<_, String>>()
     })?;
+    report.add("activemq", Totals { retries: retries.into_inner(), ..Totals::default() });
     let (mut all, mut passed) = (0, 0);
     for line in results.lines() {
         let [class, test, verdict, _, why] = line.split('\t').collect::<Vec<_>>()[..] else {

@@ -19,6 +19,46 @@ pub(crate) const MAVEN: [&str; 2] = ["--batch-mode", "--no-transfer-progress"];
 const WORKERS_PER_CORE: usize = 2;
 const MOST_WORKERS: usize = 12;
 
+/// The Python files of the first tier: AMQP, MQTT and STOMP, each pair of them, links, and a cluster.
+const FIRST_PYTHON: [&str; 7] = [
+    "test_cluster.py",
+    "test_links.py",
+    "test_mqtt.py",
+    "test_protocol_pairs.py",
+    "test_queues.py",
+    "test_stomp.py",
+    "test_topics.py",
+];
+/// The Java class of the first tier: ActiveMQ's client over OpenWire, with the other protocols. Only the module `jakarta` has it.
+const FIRST_JAVA: &str = "ActiveMqProtocolsTest";
+
+/// The share of a suite that a tier runs.
+#[derive(Clone, Copy)]
+pub(crate) enum Part {
+    /// The tests of `cargo xtask test`.
+    First,
+    /// All others.
+    Rest,
+}
+
+/// Builds the broker, and runs a part of a suite.
+pub(crate) fn part(
+    workspace: &Workspace,
+    suite: &str,
+    part: Part,
+    report: &mut Report,
+) -> Result<(), String> {
+    let selection = match (suite, part) {
+        ("python", Part::First) => FIRST_PYTHON.map(String::from).to_vec(),
+        ("python", Part::Rest) => FIRST_PYTHON.map(|file| format!("--ignore={file}")).to_vec(),
+        ("java", Part::First) => vec!["--projects=jakarta".to_owned(), format!("-Dtest={FIRST_JAVA}")],
+        // The second pattern is Surefire's default, for nested classes.
+        ("java", Part::Rest) => vec![format!("-Dsurefire.excludes=**/{FIRST_JAVA}.java,**/*$*")],
+        _ => Vec::new(),
+    };
+    Suites::prepare(workspace, false)?.run(suite, &selection, report)
+}
+
 /// Builds the broker and runs the named suites, or all of them.
 pub(crate) fn run(workspace: &Workspace, names: &[String], report: &mut Report) -> Result<(), String> {
     if names == ["artemis"] {
@@ -39,7 +79,7 @@ pub(crate) fn run(workspace: &Workspace, names: &[String], report: &mut Report) 
     let suites = Suites::prepare(workspace, false)?;
     let mut wanted =
         SUITES.iter().filter(|suite| names.is_empty() || names.iter().any(|name| name == *suite));
-    wanted.try_for_each(|suite| suites.run(suite, report))
+    wanted.try_for_each(|suite| suites.run(suite, &[], report))
 }
 
 /// Attacks an optimised broker: with the attacks that have one of these words in their names, or with all.
@@ -154,10 +194,16 @@ fn artemis(workspace: &Workspace, report: &mut Report) -> Result<(), String> {
     tested
 }
 
-/// Installs the clients of all suites, and compiles the tests that need it.
-pub(crate) fn install(workspace: &Workspace) -> Result<(), String> {
+/// Installs the clients of the first tier, and compiles its Java tests.
+pub(crate) fn install_first(workspace: &Workspace) -> Result<(), String> {
     let suites = Suites::of(workspace, PathBuf::new());
     suites.python_program()?;
+    run::must(suites.command("mvn", "java", &MAVEN).args(["--quiet", "--projects=jakarta", "test-compile"]))
+}
+
+/// Installs the clients of the other suites, and compiles the tests that need it.
+pub(crate) fn install(workspace: &Workspace) -> Result<(), String> {
+    let suites = Suites::of(workspace, PathBuf::new());
     ["node", "console"].iter().try_for_each(|folder| node_modules(&suites.sources.join(folder)))?;
     run::must(&mut suites.command("go", "go", &["test", "-run", "^$", "./..."]))?;
     run::must(suites.command("mvn", "java", &MAVEN).args(["--quiet", "test-compile"]))
@@ -208,8 +254,8 @@ impl Suites {
         Self { sources: checkout.join("interop"), deselected, ..self }
     }
 
-    /// Runs one of [`SUITES`].
-    pub(crate) fn run(&self, suite: &str, report: &mut Report) -> Result<(), String> {
+    /// Runs one of [`SUITES`]. `selection` has further arguments of its test runner.
+    pub(crate) fn run(&self, suite: &str, selection: &[String], report: &mut Report) -> Result<(), String> {
         let name = format!("interop {suite}");
         let (runner, mut command) = match suite {
             "python" => (Runner::Pytest, self.pytest_in_parallel()?),
@@ -224,7 +270,7 @@ impl Suites {
                 self.command("mvn", "java", &[&MAVEN[..], &["--fail-at-end", "verify"]].concat()),
             ),
         };
-        report.suite(&name, runner, &mut command)
+        report.suite(&name, runner, command.args(selection))
     }
 
     /// A command in a suite's folder that knows which broker to start.

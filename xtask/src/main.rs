@@ -1,7 +1,7 @@
 //! The project's commands: `cargo xtask COMMAND`.
 //!
-//! `verify` never writes to the tree and `fix` does, so that you always know which one you are running. `ci` is what
-//! the build server runs and what the README names as the test command.
+//! `verify` never writes to the tree and `fix` does, so that you always know which one you are running. `test` is the
+//! README's test command, and `ci` is everything that the build server runs.
 //!
 //! What is here: starting other programs (cargo, pytest, npm, mvn, go), counting their tests, and the rules of the
 //! house that no linter knows (`tidy`). What is not here: anything of the broker itself.
@@ -34,6 +34,7 @@ use workspace::Workspace;
 const USAGE: &str = "\
 usage: cargo xtask COMMAND
 
+  test              the Rust tests, and real clients over every protocol, a link and a cluster
   setup             installs the Debian packages that the tests need, or names them
   verify [CRATE]…   fmt --check, tidy, and clippy and the tests of these crates or of all: needs cargo only
   fix               fmt, and what clippy can mend by itself
@@ -77,9 +78,14 @@ usage: cargo xtask COMMAND
                     Lines of several loads run only when named, twice for each build and without a verdict
   instructions [--bless]
                     instructions of the hot paths against tools/hot-paths/instructions.toml (needs valgrind)
-  ci [--long]       setup, verify, lint, deny, interop and short soaks, beside each other. With `--long`
-                    also instructions, the tests of earlier releases, the attacks, and the soaks and the simulator at full length
-  ci --only STAGE   one stage of these, by the name that `ci` prints
+  ci [--resume]     everything that a change must pass: the checks, `test`, all other real clients, and short soaks.
+                    `--resume` skips the stages that have passed on the same sources
+  ci --checks       only formatting, tidy, linters and licences
+  ci --long [--resume]
+                    the stages for a release, each of at most 15 minutes: earlier releases, other brokers, attacks,
+                    and the soaks and the simulator at full length
+  ci --list         all stages, each with its last result
+  ci --only STAGE   one of them
 ";
 
 fn main() -> ExitCode {
@@ -118,12 +124,13 @@ impl From<String> for Failure {
 
 /// Runs one command; true if everything in it passed.
 fn dispatch(command: &str, rest: &[String]) -> Result<bool, Failure> {
-    if !rest.is_empty() && matches!(command, "deny" | "fix" | "lint" | "setup" | "tidy") {
+    if !rest.is_empty() && matches!(command, "deny" | "fix" | "lint" | "setup" | "test" | "tidy") {
         return Err(Failure::Usage(format!("`{command}` does not take `{}`", rest.join(" "))));
     }
     let workspace = Workspace::find()?;
     match command {
         "setup" => return Ok(setup::run().map(|()| true)?),
+        "ci" if rest == ["--list"] => return Ok(ci::list(&workspace).map(|()| true)?),
         "fix" => return Ok(rust::fix(&workspace)? & lint::fix(&workspace)?),
         "bench" => return Ok(bench::run(&workspace, rest)?),
         "mqi" => return Ok(mqi::run(&workspace, rest).map(|()| true)?),
@@ -135,8 +142,8 @@ fn dispatch(command: &str, rest: &[String]) -> Result<bool, Failure> {
         }
         _ => {}
     }
-    let mut report =
-        Report::new(&workspace, if command == "ci" && rest.len() > 1 { "stage" } else { command })?;
+    let is_part = command == "ci" && rest.iter().any(|argument| argument != "--resume");
+    let mut report = Report::new(&workspace, if is_part { "part" } else { command })?;
     match command {
         "verify" => rust::verify(&workspace, rest, &mut report)?,
         "tidy" => report.step("tidy", tidy::run(&workspace)?),
@@ -147,6 +154,7 @@ fn dispatch(command: &str, rest: &[String]) -> Result<bool, Failure> {
         "interop" => interop::run(&workspace, rest, &mut report)?,
         "soak" => soak::run(&workspace, rest, &mut report)?,
         "lint" => lint::run(&workspace, &mut report)?,
+        "test" => ci::test(&workspace, &mut report)?,
         "ci" => ci::run(&workspace, rest, &mut report)?,
         other => return Err(Failure::Usage(format!("there is no command `{other}`"))),
     }

@@ -5,32 +5,34 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::interop::{SUITES, Suites};
+use crate::interop::Suites;
 use crate::report::{Report, Runner};
 use crate::run;
 use crate::workspace::{Workspace, read_list};
 
 /// A release beside which this build must work.
-struct Release {
-    version: &'static str,
+pub(crate) struct Release {
+    pub(crate) version: &'static str,
     /// `interop/python/releases` has a directory of this name.
     commit: &'static str,
     /// Files that replace those of the release.
     scaffolding: &'static [&'static str],
 }
 
-const RELEASES: [Release; 2] = [
+pub(crate) static RELEASES: [Release; 3] = [
     Release { version: "0.2", commit: "115e5c04", scaffolding: &SCAFFOLDING },
     Release { version: "0.3", commit: "6809fde4", scaffolding: &[] },
+    Release { version: "0.4", commit: "73bb370f", scaffolding: &[] },
 ];
 
 /// Today's tests that begin with the program in `POSTROAD_BEFORE`.
-const BESIDE: [&str; 7] = [
+const BESIDE: [&str; 8] = [
     "test_policies.py::test_policies_wait_until_every_member_knows_them",
     "test_cluster_upgrade.py",
     "test_link_upgrade.py",
     "long_link_upgrade.py",
     "long_standby_upgrade.py",
+    "long_compatibility_upgrade.py",
     "test_compatibility.py",
     "test_compatibility_upgrade.py",
 ];
@@ -45,37 +47,45 @@ const SCAFFOLDING: [&str; 5] = [
     "interop/console/package-lock.json",
 ];
 
-/// Builds each release, and runs both kinds of tests.
-pub(crate) fn run(workspace: &Workspace, report: &mut Report) -> Result<(), String> {
-    RELEASES.iter().try_for_each(|release| test(workspace, release, report))
-}
+impl Release {
+    /// Builds the release, and runs today's tests that link or cluster it with this build.
+    pub(crate) fn beside(&self, workspace: &Workspace, report: &mut Report) -> Result<(), String> {
+        let sources = sources(workspace, self.commit)?;
+        let mut build = Command::new("cargo");
+        build.args(["build", "--locked", "--quiet", "--bin", "postroad"]).current_dir(&sources);
+        build.env("CARGO_PROFILE_DEV_DEBUG", "false").env("CARGO_INCREMENTAL", "0");
+        run::must(build.env_remove("CARGO_TARGET_DIR"))?;
 
-fn test(workspace: &Workspace, release: &Release, report: &mut Report) -> Result<(), String> {
-    let sources = sources(workspace, release.commit)?;
-    let mut build = Command::new("cargo");
-    build.args(["build", "--locked", "--quiet", "--bin", "postroad"]).current_dir(&sources);
-    run::must(build.env_remove("CARGO_TARGET_DIR").env("CARGO_PROFILE_DEV_DEBUG", "false"))?;
-
-    let today = Suites::prepare(workspace, false)?;
-    let mut beside = today.pytest_in_parallel()?;
-    beside.args(BESIDE).env("POSTROAD_BEFORE", sources.join("target/debug/postroad"));
-    beside.env("POSTROAD_BEFORE_VERSION", release.version);
-    report.suite(&format!("beside release {}", release.version), Runner::Pytest, &mut beside)?;
-
-    for file in release.scaffolding {
-        std::fs::copy(workspace.root().join(file), sources.join(file)).map_err(|e| format!("{file}: {e}"))?;
+        let mut beside = Suites::prepare(workspace, false)?.pytest_in_parallel()?;
+        beside.args(BESIDE).env("POSTROAD_BEFORE", sources.join("target/debug/postroad"));
+        beside.env("POSTROAD_BEFORE_VERSION", self.version);
+        report.suite(&format!("beside release {}", self.version), Runner::Pytest, &mut beside)
     }
-    let list = workspace.root().join("interop/python/releases").join(release.commit).join("corrected.txt");
-    let mut of_python = Vec::new();
-    for line in read_list(&list)? {
-        if line.starts_with("console/") {
-            leave_out(&line, &sources)?;
-        } else {
-            of_python.push(corrected(&line, &sources)?);
+
+    /// Runs these suites of the release against this build.
+    pub(crate) fn own_tests(
+        &self,
+        workspace: &Workspace,
+        suites: &[&str],
+        report: &mut Report,
+    ) -> Result<(), String> {
+        let sources = sources(workspace, self.commit)?;
+        for file in self.scaffolding {
+            std::fs::copy(workspace.root().join(file), sources.join(file))
+                .map_err(|e| format!("{file}: {e}"))?;
         }
+        let list = workspace.root().join("interop/python/releases").join(self.commit).join("corrected.txt");
+        let mut of_python = Vec::new();
+        for line in read_list(&list)? {
+            if line.starts_with("console/") {
+                leave_out(&line, &sources)?;
+            } else {
+                of_python.push(corrected(&line, &sources)?);
+            }
+        }
+        let released = Suites::prepare(workspace, false)?.with_tests_of(&sources, of_python);
+        suites.iter().try_for_each(|suite| released.run(suite, &[], report))
     }
-    let released = today.with_tests_of(&sources, of_python);
-    SUITES.iter().try_for_each(|suite| released.run(suite, report))
 }
 
 /// The folder with the release's sources; made when it is missing.

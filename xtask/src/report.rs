@@ -4,6 +4,7 @@
 //! appended by the tests to a file under `target`; [`Report::finish`] sorts them, those of `ci` into `target/spec-ids.txt`.
 
 use std::collections::BTreeSet;
+use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -19,6 +20,8 @@ pub(crate) struct Totals {
     pub(crate) failed: u64,
     /// Tests and suites that did not run.
     pub(crate) skipped: u64,
+    /// Runs of other projects' tests that were repeated after a failure.
+    pub(crate) retries: u64,
 }
 
 /// The test programs whose closing lines are understood.
@@ -47,14 +50,11 @@ pub(crate) struct Report {
 
 impl Report {
     /// The variable that names the file to which tests append the ids that they prove.
-    pub(crate) const IDS: &str = "POSTROAD_SPEC_IDS";
+    const IDS: &str = "POSTROAD_SPEC_IDS";
 
     /// An empty report; what an earlier run of the command has proved is forgotten. Only `ci` runs everything, so what
     /// another command has proved must not take the place of what `ci` has.
     pub(crate) fn new(workspace: &Workspace, command: &str) -> Result<Self, String> {
-        if let Some(raw_ids) = std::env::var_os(Self::IDS).map(PathBuf::from) {
-            return Ok(Self { totals: Totals::default(), broken: Vec::new(), raw_ids, ids: None });
-        }
         let output = workspace.output();
         std::fs::create_dir_all(&output).map_err(|e| format!("{}: {e}", output.display()))?;
         let name = if command == "ci" { "spec-ids".to_owned() } else { format!("spec-ids-{command}") };
@@ -68,7 +68,7 @@ impl Report {
 
     /// Counts a step that is no test suite, such as a lint, as one passed or failed check.
     pub(crate) fn step(&mut self, name: &str, passed: bool) {
-        self.add(name, Totals { passed: passed.into(), failed: (!passed).into(), skipped: 0 });
+        self.add(name, Totals { passed: passed.into(), failed: (!passed).into(), ..Totals::default() });
     }
 
     /// Counts a suite that can't run on this machine.
@@ -84,11 +84,27 @@ impl Report {
         }
         self.totals.add(totals.passed, totals.failed);
         self.totals.skipped += totals.skipped;
+        self.totals.retries += totals.retries;
     }
 
-    /// The file to which tests append the ids that they prove.
-    pub(crate) fn raw_ids(&self) -> &Path {
-        &self.raw_ids
+    /// The tests that were counted so far.
+    pub(crate) const fn totals(&self) -> Totals {
+        self.totals
+    }
+
+    /// Lets tests append their ids to the file of a stage, which [`Self::take_ids`] reads for the whole run.
+    pub(crate) fn collect_ids_in(&mut self, file: PathBuf) {
+        (self.raw_ids, self.ids) = (file, None);
+    }
+
+    /// Adds the ids that a stage has proved, if there are any.
+    pub(crate) fn take_ids(&self, file: &Path) -> Result<(), String> {
+        if !file.exists() {
+            return Ok(());
+        }
+        let own = File::options().create(true).append(true).open(&self.raw_ids);
+        let copied = own.and_then(|mut own| std::io::copy(&mut File::open(file)?, &mut own));
+        copied.map(drop).map_err(|e| format!("{}: {e}", file.display()))
     }
 
     /// Runs a test suite and counts its tests. A suite that fails without a failed test counts as one failure, and so
@@ -113,6 +129,9 @@ impl Report {
         {
             let list = ids.file_name().unwrap_or_default().display();
             println!("{proved} requirements and acceptance rows proved, listed in target/{list}");
+        }
+        if self.totals.retries > 0 {
+            println!("retries of other projects' tests: {}", self.totals.retries);
         }
         for name in &self.broken {
             println!("failed: {name}");
@@ -179,9 +198,9 @@ impl Totals {
     }
 
     /// Reads the closing line of a command of this program.
-    pub(crate) fn read(line: &str) -> Option<Self> {
+    fn read(line: &str) -> Option<Self> {
         let [passed, failed, skipped] = ["passed", "failed", "skipped"].map(|word| before(line, word));
-        Some(Self { passed, failed, skipped }).filter(|totals| totals.to_string() == line)
+        Some(Self { passed, failed, skipped, retries: 0 }).filter(|totals| totals.to_string() == line)
     }
 
     /// The output of such a command without that line: a run has one count, at its end.

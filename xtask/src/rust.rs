@@ -10,8 +10,8 @@ use crate::{run, tidy};
 /// The release of cargo-deny that `deny` installs when none is there.
 const CARGO_DENY: &str = "0.19.0";
 
-/// Set for the stages of `ci` that follow its build. They must not wait for cargo's lock behind clippy.
-pub(crate) const IS_BUILT: &str = "XTASK_IS_BUILT";
+/// Leaves jemalloc out of a debug build, of which it would be a third.
+const WITHOUT_JEMALLOC: &str = "--no-default-features";
 
 /// Formatting, the rules of the house, and the lints and tests of the named crates, or of all. Writes nothing but build results.
 pub(crate) fn verify(workspace: &Workspace, crates: &[String], report: &mut Report) -> Result<(), String> {
@@ -31,7 +31,7 @@ pub(crate) fn fmt(workspace: &Workspace, report: &mut Report) -> Result<(), Stri
 pub(crate) fn clippy(workspace: &Workspace, crates: &[String], report: &mut Report) -> Result<(), String> {
     let mut clippy = cargo(workspace);
     clippy.arg("clippy").args(packages(crates));
-    clippy.args(["--all-targets", "--locked", "--quiet", "--", "-D", "warnings"]);
+    clippy.args([WITHOUT_JEMALLOC, "--all-targets", "--locked", "--quiet", "--", "-D", "warnings"]);
     report.step("clippy", run::status(&mut clippy)?);
     Ok(())
 }
@@ -39,7 +39,7 @@ pub(crate) fn clippy(workspace: &Workspace, crates: &[String], report: &mut Repo
 /// The tests of the named crates, or of all.
 pub(crate) fn test(workspace: &Workspace, crates: &[String], report: &mut Report) -> Result<(), String> {
     let mut test = cargo(workspace);
-    test.arg("test").args(packages(crates)).args(["--locked", "--no-fail-fast", "--quiet"]);
+    test.arg("test").args(packages(crates)).args([WITHOUT_JEMALLOC, "--locked", "--no-fail-fast", "--quiet"]);
     report.suite("cargo test", Runner::Cargo, &mut test)
 }
 
@@ -60,11 +60,9 @@ pub(crate) fn build(workspace: &Workspace, release: bool) -> Result<PathBuf, Str
     let targets: &[&str] = if release {
         &["--release", "--bin", "postroad", "--bin", "postroad-soak"]
     } else {
-        &["--all-targets"]
+        &[WITHOUT_JEMALLOC, "--all-targets"]
     };
-    if release || std::env::var_os(IS_BUILT).is_none() {
-        run::must(cargo(workspace).args(["build", "--workspace", "--locked", "--quiet"]).args(targets))?;
-    }
+    run::must(cargo(workspace).args(["build", "--workspace", "--locked", "--quiet"]).args(targets))?;
     Ok(workspace.cargo_target().join(if release { "release" } else { "debug" }))
 }
 
@@ -73,6 +71,7 @@ pub(crate) fn fix(workspace: &Workspace) -> Result<bool, String> {
     let mended = run::status(cargo(workspace).args([
         "clippy",
         "--workspace",
+        WITHOUT_JEMALLOC,
         "--all-targets",
         "--fix",
         "--allow-dirty",

@@ -5,8 +5,8 @@ use std::process::Command;
 
 use crate::run;
 
-/// Debian packages, each with a shell command that succeeds where the machine has the thing, whoever installed it.
-const NEEDS: &[(&str, &str)] = &[
+/// The Debian packages for `test`, each with a shell command that succeeds where the machine has the thing, whoever installed it.
+const TEST_NEEDS: &[(&str, &str)] = &[
     ("build-essential", "command -v cc && command -v c++ && command -v make"),
     ("cmake", "command -v cmake"),
     ("pkg-config", "command -v pkg-config"),
@@ -15,8 +15,6 @@ const NEEDS: &[(&str, &str)] = &[
     ("procps", "command -v ps"),
     ("curl", "command -v curl"),
     ("openssl", "command -v openssl"),
-    ("valgrind", "command -v valgrind"),
-    ("libqpid-proton11-dev", "echo '#include <proton/proactor.h>' | cc -E -"),
     // Proton for Python is built from source. Without these it would know neither TLS nor a mechanism but ANONYMOUS.
     ("libssl-dev", "echo '#include <openssl/ssl.h>' | cc -E -"),
     ("libsasl2-dev", "echo '#include <sasl/sasl.h>' | cc -E -"),
@@ -26,14 +24,20 @@ const NEEDS: &[(&str, &str)] = &[
         "python3-dev",
         "test -f \"$(python3 -c 'import sysconfig as s; print(s.get_path(\"include\"))')/Python.h\"",
     ),
+    ("default-jdk-headless", "command -v javac"),
+    ("maven", "command -v mvn"),
+    ("mosquitto-clients", "command -v mosquitto_pub"),
+];
+
+/// The further packages for `ci`.
+const CI_NEEDS: &[(&str, &str)] = &[
+    ("valgrind", "command -v valgrind"),
+    ("libqpid-proton11-dev", "echo '#include <proton/proactor.h>' | cc -E -"),
     ("gnucobol", "command -v cobc"),
     ("nodejs", "command -v node"),
     ("npm", "command -v npm"),
     ("golang-go", "command -v go"),
-    ("default-jdk-headless", "command -v javac"),
-    ("maven", "command -v mvn"),
     ("mosquitto", "command -v mosquitto || test -x /usr/sbin/mosquitto"),
-    ("mosquitto-clients", "command -v mosquitto_pub"),
     ("haproxy", "command -v haproxy || test -x /usr/sbin/haproxy"),
     ("slapd", "command -v slapd || test -x /usr/sbin/slapd"),
     ("chromium", HAS_BROWSER),
@@ -54,14 +58,19 @@ pub(crate) const HAS_BROWSER: &str =
 /// Parts of the Rust toolchain that a minimal installation lacks, each with its command of cargo.
 const COMPONENTS: [(&str, &str); 2] = [("clippy", "clippy"), ("rustfmt", "fmt")];
 
-/// Installs what is missing. The error names the packages that it may not or can not install.
+/// Installs what is missing for the first tier of tests.
+pub(crate) fn for_test() -> Result<(), String> {
+    install(TEST_NEEDS)
+}
+
+/// Installs what is missing for all of `ci`. The error names the packages that it may not or can not install.
 pub(crate) fn run() -> Result<(), String> {
     for (component, command) in COMPONENTS {
         if !run::answers("cargo", &[command, "--version"]) {
             run::must(Command::new("rustup").args(["component", "add", component]))?;
         }
     }
-    install(NEEDS)
+    install(&[TEST_NEEDS, CI_NEEDS].concat())
 }
 
 /// Installs the packages whose probes fail.

@@ -1,50 +1,71 @@
-//! The simulator: `cargo xtask sim [--seed N] [--operations N] [--runs N] …`, built for speed.
+//! The simulator, and the engine's long tests. Both need an optimised build.
 
 use std::process::Command;
 
 use crate::report::{Report, Runner};
-use crate::run::status;
+use crate::workspace::Workspace;
+use crate::{run, rust};
 
-/// What `ci --long` simulates.
-const LONG: &[&str] = &[
-    "--runs 500",
-    "--links --runs 500",
-    "--three --runs 500",
-    "--shares --runs 100",
-    "--operators --operations 100 --runs 200",
-    "--topics --runs 500",
-    "--cluster --runs 500",
-    "--sites --runs 600",
+/// The stages of `ci --long`, each with the simulator's arguments.
+pub(crate) const LONG: &[(&str, &str)] = &[
+    ("sim", "--runs 500"),
+    ("sim links", "--links --runs 500"),
+    ("sim three", "--three --runs 500"),
+    ("sim shares", "--shares --runs 100"),
+    ("sim operators", "--operators --operations 100 --runs 200"),
+    ("sim topics", "--topics --runs 500"),
+    ("sim cluster", "--cluster --runs 500"),
+    ("sim sites", "--sites --runs 600"),
 ];
 
-/// Many histories of every kind, and the networks of a thousand brokers, which only a release build has (5 GB of memory).
-pub(crate) fn long(report: &mut Report) -> Result<(), String> {
-    for line in LONG {
-        let arguments: Vec<String> = line.split(' ').map(str::to_owned).collect();
-        report.step(&format!("sim {line}"), run(&arguments)?);
-    }
-    let test =
-        ["test", "--quiet", "--release", "--locked", "--package", "postroad-network", "--lib", "convergence"];
-    report.suite("a thousand brokers", Runner::Cargo, Command::new("cargo").args(test))?;
-    let test = [
-        "test",
-        "--quiet",
-        "--release",
-        "--locked",
-        "--package",
-        "postroad-engine",
-        "--lib",
-        "large_network",
-    ];
-    report.suite("a thousand leaves", Runner::Cargo, Command::new("cargo").args(test))
+/// The number of stages among which the twin tests are divided. One test takes about six minutes of a core.
+pub(crate) const TWIN_PIECES: usize = 4;
+
+/// Builds the simulator.
+pub(crate) fn build(workspace: &Workspace) -> Result<(), String> {
+    run::must(rust::cargo(workspace).args(["build", "--quiet", "--release", "--package", "postroad-sim"]))
 }
 
-/// 10,000 histories of queues, 12,000 with restarts, cuts and partitions, 8,000 with leaves, and 5,000 of topics, each on one broker and
-/// on a random network.
-pub(crate) fn twins(report: &mut Report) -> Result<(), String> {
-    let test =
-        ["test", "--quiet", "--release", "--locked", "--package", "postroad-engine", "--lib", "tests::twin"];
-    report.suite("twins", Runner::Cargo, Command::new("cargo").args(test).env("POSTROAD_CASES_FACTOR", "500"))
+/// Runs a row of [`LONG`].
+pub(crate) fn long(line: &str, report: &mut Report) -> Result<(), String> {
+    let arguments: Vec<String> = line.split(' ').map(str::to_owned).collect();
+    report.step(&format!("sim {line}"), run(&arguments)?);
+    Ok(())
+}
+
+/// Networks of a thousand brokers and of a thousand leaves, which only a release build has (5 GB of memory).
+pub(crate) fn large_networks(workspace: &Workspace, report: &mut Report) -> Result<(), String> {
+    report.suite(
+        "a thousand brokers",
+        Runner::Cargo,
+        optimised_tests(workspace, "network").arg("convergence"),
+    )?;
+    report.suite(
+        "a thousand leaves",
+        Runner::Cargo,
+        optimised_tests(workspace, "engine").arg("large_network"),
+    )
+}
+
+/// A piece, counted from 1, of the tests that run one history on one broker and on a random network. Each has 500 times its usual histories.
+pub(crate) fn twins(workspace: &Workspace, piece: usize, report: &mut Report) -> Result<(), String> {
+    let listed = run::output(optimised_tests(workspace, "engine").args(["tests::twin", "--list"]))?;
+    let all = listed.lines().filter_map(|line| line.strip_suffix(": test"));
+    let names: Vec<&str> = all.skip(piece - 1).step_by(TWIN_PIECES).collect();
+    if names.is_empty() {
+        return Err(format!("there are fewer than {piece} twin tests"));
+    }
+    let mut test = optimised_tests(workspace, "engine");
+    report.suite("twins", Runner::Cargo, test.arg("--exact").args(names).env("POSTROAD_CASES_FACTOR", "500"))
+}
+
+/// Runs the tests of a crate. Further arguments go to the test binary.
+fn optimised_tests(workspace: &Workspace, name: &str) -> Command {
+    let mut test = rust::cargo(workspace);
+    test.args(["test", "--quiet", "--release", "--locked", "--lib"])
+        .arg(format!("--package=postroad-{name}"))
+        .arg("--");
+    test
 }
 
 /// Runs the simulator with these arguments; true if no promise was broken.
@@ -52,5 +73,5 @@ pub(crate) fn run(arguments: &[String]) -> Result<bool, String> {
     let cargo = std::env::var("CARGO").unwrap_or_else(|_| String::from("cargo"));
     let mut command = Command::new(cargo);
     command.args(["run", "--quiet", "--release", "--package", "postroad-sim", "--"]).args(arguments);
-    status(&mut command)
+    run::status(&mut command)
 }

@@ -16,12 +16,13 @@ const IN_CI: [[&str; 5]; 5] = [
     ["cluster", "--rounds", "10", "--seed", "1"],
 ];
 
-/// What `ci --long` runs, with new seeds each time. The mesh takes more than ten minutes.
-const LONG: &[[&str; 3]] = &[
-    ["kill", "--rounds", "100"],
-    ["links", "--rounds", "100"],
-    ["mesh", "--rounds", "800"],
-    ["cluster", "--rounds", "300"],
+/// The stages of `ci --long`, which have new seeds each time.
+pub(crate) const LONG: &[(&str, &str)] = &[
+    ("soak kill", "kill --rounds 100"),
+    ("soak links", "links --rounds 100"),
+    ("soak mesh 1/2", "mesh --rounds 400"),
+    ("soak mesh 2/2", "mesh --rounds 400"),
+    ("soak cluster", "cluster --rounds 300"),
 ];
 
 /// `soak kill|links|mesh|cluster [--rounds N] [--seed N] [--keep-data] [--release]`: builds the broker and the program that soaks it, and
@@ -39,10 +40,10 @@ pub(crate) fn ci(workspace: &Workspace, report: &mut Report) -> Result<(), Strin
     IN_CI.into_iter().try_for_each(|arguments| soak(workspace, &programs, arguments.into_iter(), report))
 }
 
-/// The soaks at full length.
-pub(crate) fn long(workspace: &Workspace, report: &mut Report) -> Result<(), String> {
+/// Runs a row of [`LONG`].
+pub(crate) fn long(workspace: &Workspace, line: &str, report: &mut Report) -> Result<(), String> {
     let programs = rust::build(workspace, true)?;
-    LONG.iter().try_for_each(|arguments| soak(workspace, &programs, arguments.iter().copied(), report))
+    soak(workspace, &programs, line.split(' '), report)
 }
 
 fn soak<'a>(
