@@ -87,6 +87,17 @@
         <artifactId>maven-compiler-plugin</artifactId>
         <version>3.14.0</version>
         <configuration>
+          <!-- The client of the launcher comes from the JMS suite. -->
+          <compileSourceRoots>
+            <root>${project.basedir}/src/main/java</root>
+            <root>${project.basedir}/../java/jakarta/src/test/java</root>
+          </compileSourceRoots>
+          <includes>
+            <include>org/**/*.java</include>
+            <include>postroad/bench/*.java</include>
+            <include>postroad/suite/*.java</include>
+            <include>postroad/interop/Launcher.java</include>
+          </includes>
           <compilerArgs>
             <arg>-Xlint:all,-processing,-path</arg>
             <arg>-Werror</arg>

@@ -19,7 +19,7 @@ test('the members are shown, a click hands over, and a silent one is an alarm', 
   await row(next).getByRole('button', { name: 'Make it the leader' }).click();
   await row(next).getByRole('button', { name: 'Hand over' }).click();
   await shows(row(next), 'leads');
-  next.process.kill('SIGKILL');
+  await next.broker.kill();
   await shows(row(next), 'silent');
   await shows(page.locator('main h1'), 'One member does not answer');
 });

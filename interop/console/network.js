@@ -1,17 +1,12 @@
 // Brokers for the browser: the six of `postroad demo mesh`, a single one, or a cluster.
 
 import { spawn } from 'node:child_process';
-import { appendFileSync, mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { createServer } from 'node:net';
-import { tmpdir } from 'node:os';
-import { dirname, join } from 'node:path';
+import { appendFileSync, writeFileSync } from 'node:fs';
 import { createInterface } from 'node:readline';
 import { setTimeout as pause } from 'node:timers/promises';
-import { fileURLToPath } from 'node:url';
 import rhea from 'rhea';
+import { BINARY, BrokerProcess, freePorts } from '../node/launcher.js';
 
-const ROOT = join(dirname(fileURLToPath(import.meta.url)), '..', '..');
-const BINARY = process.env.POSTROAD_BIN ?? join(ROOT, 'target', 'debug', 'postroad');
 const PATIENCE_MS = 30_000;
 
 /** A broker that runs. */
@@ -37,9 +32,9 @@ class Site {
 
 /** A broker that a test starts. */
 class OwnSite extends Site {
-  folder = mkdtempSync(join(tmpdir(), 'postroad-console-'));
-  config = join(this.folder, 'broker.toml');
-  log = join(this.folder, 'broker.log');
+  broker = new BrokerProcess();
+  config = this.broker.config;
+  log = this.broker.log;
 
   constructor(name, [port, http]) {
     super(name, [port, http]);
@@ -60,15 +55,8 @@ address = "127.0.0.1:${http}"
     appendFileSync(this.config, text);
   }
 
-  async start() {
-    const log = openSync(this.log, 'a');
-    const data = join(this.folder, 'data');
-    this.process = spawn(BINARY, ['serve', '--config', this.config, '--data-dir', data], { stdio: ['ignore', log, log] });
-    this.ended = new Promise((resolve) => this.process.once('exit', resolve));
-    await eventually(`${this.name} to start`, async () => {
-      if (this.process.exitCode !== null) throw new Error(readFileSync(this.log, 'utf8'));
-      return (await fetch(`${this.url}/readyz`)).ok;
-    });
+  start() {
+    return this.broker.start(this.http);
   }
 }
 
@@ -87,14 +75,6 @@ export async function eventually(what, look) {
   }
 }
 
-async function freePorts(count) {
-  const servers = Array.from({ length: count }, () => createServer());
-  await Promise.all(servers.map((server) => new Promise((resolve) => server.listen(0, '127.0.0.1', resolve))));
-  const ports = servers.map((server) => server.address().port);
-  await Promise.all(servers.map((server) => new Promise((resolve) => server.close(resolve))));
-  return ports;
-}
-
 /** A client that takes what it asked for and answers nothing. */
 export function standStill(site, id, address, credit) {
   const connection = site.client(id);
@@ -106,11 +86,7 @@ export function standStill(site, id, address, credit) {
 /** A broker of its own with these definitions, which ends with the test. */
 export async function startAlone(test, definitions, name = 'alone') {
   const site = new OwnSite(name, await freePorts(2));
-  test.after(async () => {
-    site.process?.kill('SIGKILL');
-    await site.ended;
-    rmSync(site.folder, { recursive: true, force: true });
-  });
+  test.after(() => site.broker.end());
   site.define(definitions);
   await site.start();
   return site;
@@ -142,11 +118,7 @@ export async function startNetwork() {
 /** Starts the three members of one broker, or one at each of `sites`. They end with the test. */
 export async function startCluster(test, config = '', sites = []) {
   const members = [];
-  test.after(async () => {
-    members.forEach((member) => member.process?.kill('SIGKILL'));
-    await Promise.all(members.map((member) => member.ended));
-    members.forEach((member) => rmSync(member.folder, { recursive: true, force: true }));
-  });
+  test.after(() => Promise.all(members.map((member) => member.broker.end())));
   while (members.length < (sites.length || 3)) {
     const member = new OwnSite('lyon', await freePorts(2));
     member.define(config);

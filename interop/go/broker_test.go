@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"net/url"
 	"os"
@@ -25,65 +24,51 @@ type broker struct {
 	t        *testing.T
 	port     int
 	httpPort int
-	config   string
-	data     string
-	log      string
+	folder   string
 	process  *exec.Cmd
 }
 
 // startBroker starts a broker that makes queues and channels by first use; it is ended with the test.
 func startBroker(t *testing.T) *broker {
 	t.Helper()
-	folder := t.TempDir()
-	ports := freePorts(t, 2)
-	b := &broker{
-		t:        t,
-		port:     ports[0],
-		httpPort: ports[1],
-		config:   filepath.Join(folder, "broker.toml"),
-		data:     filepath.Join(folder, "data"),
-		log:      filepath.Join(folder, "broker.log"),
-	}
+	b := &broker{t: t, folder: t.TempDir()}
+	b.reservePorts()
 	text := fmt.Sprintf("[broker]\nname = \"A\"\n[auto_create]\nenabled = true\n"+
 		"[[listener]]\nprotocol = \"amqp\"\naddress = \"127.0.0.1:%d\"\n"+
 		"[[listener]]\nprotocol = \"http\"\naddress = \"127.0.0.1:%d\"\n", b.port, b.httpPort)
-	if err := os.WriteFile(b.config, []byte(text), 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(b.folder, "broker.toml"), []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	b.start()
 	t.Cleanup(b.kill)
+	b.start()
 	return b
+}
+
+// reservePorts gets ports that stay reserved until the test ends.
+func (b *broker) reservePorts() {
+	b.t.Helper()
+	reserver := launcher(b.t, "ports")
+	requests, err := reserver.StdinPipe()
+	must(b.t, err)
+	ports, err := reserver.StdoutPipe()
+	must(b.t, err)
+	must(b.t, reserver.Start())
+	b.t.Cleanup(func() {
+		must(b.t, requests.Close())
+		must(b.t, reserver.Wait())
+	})
+	_, err = fmt.Fprintln(requests, 2)
+	must(b.t, err)
+	_, err = fmt.Fscan(ports, &b.port, &b.httpPort)
+	must(b.t, err)
 }
 
 func (b *broker) start() {
 	b.t.Helper()
-	log, err := os.OpenFile(b.log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
-	if err != nil {
-		b.t.Fatal(err)
-	}
-	defer log.Close()
-	b.process = exec.Command(binary(b.t), "serve", "--config", b.config, "--data-dir", b.data)
-	b.process.Stdout, b.process.Stderr = log, log
-	if err := b.process.Start(); err != nil {
-		b.t.Fatal(err)
-	}
-	deadline := time.Now().Add(patience)
-	for !b.ready() {
-		if time.Now().After(deadline) {
-			text, _ := os.ReadFile(b.log)
-			b.t.Fatalf("the broker did not start:\n%s", text)
-		}
-		time.Sleep(10 * time.Millisecond)
-	}
-}
-
-func (b *broker) ready() bool {
-	answer, err := http.Get(fmt.Sprintf("http://127.0.0.1:%d/readyz", b.httpPort))
-	if err != nil {
-		return false
-	}
-	defer answer.Body.Close()
-	return answer.StatusCode == http.StatusOK
+	process := launcher(b.t, "serve", binary(b.t), b.folder)
+	must(b.t, process.Start())
+	b.process = process
+	must(b.t, launcher(b.t, "ready", fmt.Sprint(process.Process.Pid), b.folder, fmt.Sprintf("127.0.0.1:%d", b.httpPort)).Run())
 }
 
 // kill ends the broker as a power cut would.
@@ -165,18 +150,22 @@ func binary(t *testing.T) string {
 	return path
 }
 
-// freePorts holds all of them at once, so that none is given twice.
-func freePorts(t *testing.T, count int) []int {
-	var ports []int
-	for i := 0; i < count; i++ {
-		listener, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer listener.Close()
-		ports = append(ports, listener.Addr().(*net.TCPAddr).Port)
+// launcher is a command of the launcher in tools/testkit.
+func launcher(t *testing.T, arguments ...string) *exec.Cmd {
+	path := os.Getenv("POSTROAD_LAUNCHER")
+	if path == "" {
+		path = filepath.Join(filepath.Dir(binary(t)), "postroad-launch")
 	}
-	return ports
+	command := exec.Command(path, arguments...)
+	command.Stderr = os.Stderr
+	return command
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
 }
 
 var idShape = regexp.MustCompile(`^([A-Z]{2,6}-[A-Z]?\d{1,4}|(joins|objects|addressing|network|topics):[A-Z]?\d{1,4}(\.\d{1,4})*)$`)

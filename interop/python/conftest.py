@@ -30,6 +30,12 @@ def devices_end():
     Patient.end_all()
 
 
+def compatibility_of(node):
+    """The value of the mark `compatibility` on a test or its file; None if there is none."""
+    mark = node.get_closest_marker("compatibility")
+    return mark.args[0] if mark else None
+
+
 @contextlib.contextmanager
 def brokers_in(folder, node):
     """Make and start brokers with chosen configurations; all are ended afterwards."""
@@ -38,7 +44,7 @@ def brokers_in(folder, node):
     def make(config="", arguments=(), start=True, **options):
         own = folder / f"broker-{len(brokers)}"
         own.mkdir()
-        broker = Broker(own, config, **options)
+        broker = Broker(own, config, **{"compatibility": compatibility_of(node), **options})
         broker.arguments += arguments
         brokers.append(broker)
         return broker.start() if start else broker
@@ -59,7 +65,9 @@ def make_network(request, tmp_path_factory):
     def make(links, **options):
         network = Network(tmp_path_factory.mktemp("network"), links, **options)
         networks.append(network)
-        brokers.extend(network.brokers.values())
+        for broker in network.brokers.values():
+            broker.compatibility = compatibility_of(request.node)
+            brokers.append(broker)
         return network.start()
 
     yield make

@@ -1,8 +1,12 @@
 """The newest compatibility value beside a binary of an earlier release, which `POSTROAD_BEFORE` names."""
 
+import pytest
+
 from harness import eventually
 from harness.broker import BEFORE, BEFORE_VERSION, BINARY
 from harness.standby import QUEUE, must
+
+pytestmark = pytest.mark.compatibility("unset")
 
 NEWEST = 'compatibility = "0.5"'
 

@@ -13,6 +13,8 @@ from harness import eventually
 from harness.broker import BEFORE, BEFORE_VERSION, BINARY
 from harness.client import Client, Refused
 
+pytestmark = pytest.mark.compatibility("unset")
+
 BATCH = 20
 # Messages that each stream carries between two steps, and that its producer may be ahead.
 STEP, AHEAD = 200, 1000

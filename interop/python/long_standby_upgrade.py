@@ -1,8 +1,12 @@
 """A standby site beside a member and a peer of an earlier release, which `POSTROAD_BEFORE` names."""
 
+import pytest
+
 from harness import eventually
 from harness.broker import BEFORE, BINARY
 from harness.standby import QUEUE, lost_at, must, sites_at
+
+pytestmark = pytest.mark.compatibility("unset")
 
 
 def test_a_switch_waits_for_the_upgrade_of_all_members(make_broker):

@@ -6,9 +6,13 @@
 import itertools
 import threading
 
+import pytest
+
 from harness import Cluster, Refused, eventually, proves
 from harness.broker import BEFORE, BEFORE_VERSION, BINARY
 from harness.cluster import FAILOVER_S
+
+pytestmark = pytest.mark.compatibility("unset")
 
 # Release 0.2 stores every message with the same duplicate id, and the upgrade must not change that.
 PROPERTIES = {"_AMQ_DUPL_ID": "same"} if BEFORE_VERSION == "0.2" else {}

@@ -25,6 +25,8 @@ from harness.stomp import Program
 from harness.waiting import PATIENCE_S
 from test_queued_publications import Program as QueuedProgram
 
+pytestmark = pytest.mark.compatibility("unset")
+
 PROBES = {}
 
 

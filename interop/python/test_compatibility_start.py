@@ -8,6 +8,8 @@ from harness import eventually
 from harness.broker import BINARY
 from harness.machine import PRELUDE, run_alone
 
+pytestmark = pytest.mark.compatibility("unset")
+
 NEWEST = "0.5"
 EARLIER = "running with the behaviour of an earlier release: for the current one, start with --compatibility latest"
 LOWERED = "the configuration lowers this data directory's compatibility"

@@ -9,6 +9,8 @@ from harness import eventually, sites
 from harness.broker import BEFORE, BEFORE_VERSION
 from test_compatibility import await_route, first_to_receive, queues
 
+pytestmark = pytest.mark.compatibility("unset")
+
 RELEASES = pathlib.Path(__file__).parent / "releases"
 OLD = 'compatibility = "0.2"'
 

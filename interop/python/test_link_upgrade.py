@@ -7,6 +7,8 @@ import pytest
 from harness import Refused, eventually
 from harness.broker import BEFORE, BEFORE_VERSION, BINARY
 
+pytestmark = pytest.mark.compatibility("unset")
+
 
 def is_wanted(broker, name):
     return any(entry["name"] == name for entry in broker.api.must("GET", "network", "demand")["items"])

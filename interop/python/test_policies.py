@@ -259,6 +259,7 @@ def test_a_policy_outlives_the_leader_of_a_cluster(make_cluster):
     assert [shown(cluster.leader(), name, "capacity") for name in ("q.old", "q.new")] == [[(4, "policy p")]] * 2
 
 
+@pytest.mark.compatibility("unset")
 def test_an_upgrade_changes_no_stored_queue_and_a_later_policy_reaches_it(make_broker):
     queues = '[[queue]]\nname = "filed"\ndead_letter_queue = "dead"\n[[queue]]\nname = "dead"\n'
     broker = make_broker(f'{queues}[defaults.queue]\nttl = "8h"\ncapacity = 5', auto_create=True, start=False)
@@ -278,6 +279,7 @@ def test_an_upgrade_changes_no_stored_queue_and_a_later_policy_reaches_it(make_b
     proves("POL-9")
 
 
+@pytest.mark.compatibility("unset")
 def test_policies_wait_until_every_member_knows_them(make_broker, machines):
     def make_member(words):
         member = make_broker("[defaults.queue]\ncapacity = 5", arguments=words, machine=machines.add(), auto_create=True, start=False)

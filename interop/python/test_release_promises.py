@@ -8,6 +8,8 @@ from harness import Cluster, eventually, offers, sites, sites_0_3, sites_0_4
 from harness.mqtt import Device
 from harness.standby import must
 
+pytestmark = pytest.mark.compatibility("unset")
+
 KEPT = sorted(file.parent for file in (pathlib.Path(__file__).parent / "releases").glob("*/offers.txt"))
 VERSIONS = {"115e5c04": "0.2", "6809fde4": "0.3", "73bb370f": "0.4"}
 each_release = pytest.mark.parametrize("kept", KEPT, ids=lambda kept: kept.name)

@@ -6,21 +6,19 @@ import shutil
 import signal
 import socket
 import subprocess
-import time
 import urllib.error
 
 from harness.client import Client
+from harness.launcher import BINARY, LAUNCHER, ROOT
 from harness.machines import Machine
 from harness.ports import free_ports
 from harness.rest import Rest
 from harness.waiting import eventually
 
-ROOT = pathlib.Path(__file__).resolve().parents[3]
-BINARY = os.environ.get("POSTROAD_BIN") or str(ROOT / "target" / "debug" / "postroad")
 # The binary of an earlier release, for the upgrade tests. Without one they use this build, which defaults to the behaviour of 0.3.
 BEFORE = os.environ.get("POSTROAD_BEFORE") or BINARY
 BEFORE_VERSION = os.environ.get("POSTROAD_BEFORE_VERSION", "0.3")
-START_PATIENCE_S = 30.0
+STOP_PATIENCE_S = 30.0
 # Small files: a test writes little, and hundreds of brokers come and go.
 SEGMENT_SIZE = "8MiB"
 
@@ -28,7 +26,7 @@ SEGMENT_SIZE = "8MiB"
 class Broker:
     """Started with `start`, used through `api` (REST), `connect` (AMQP) and the short names below."""
 
-    def __init__(self, folder, config="", auto_create=False, broker="", name="A", machine=Machine()):
+    def __init__(self, folder, config="", auto_create=False, broker="", name="A", machine=Machine(), compatibility=None):
         self.machine = machine
         self.folder = pathlib.Path(folder)
         self.name = name
@@ -42,6 +40,8 @@ class Broker:
         self.looks = 0
         self.program = BINARY
         self.arguments = []
+        # A version, "latest" or "unset"; None is the launcher's default. A value in the configuration file takes precedence.
+        self.compatibility = compatibility
         self.configure(config, auto_create, broker)
 
     def configure(self, config="", auto_create=False, broker=""):
@@ -64,22 +64,17 @@ class Broker:
 
     def launch(self):
         """Start it."""
-        serve = [*self.machine.prefix, self.program, "serve", *(["--allow-open-remote"] if self.machine.prefix else [])]
-        with open(self.log, "ab") as log:
-            self.process = subprocess.Popen(
-                [*serve, "--config", str(self.config), "--data-dir", str(self.data), *self.arguments],
-                stdin=subprocess.DEVNULL, stdout=log, stderr=log, cwd=self.folder,
-            )
+        serve = [*self.machine.prefix, LAUNCHER, "serve", self.program, self.folder, "--config", self.config, "--data-dir", self.data]
+        remote = ["--allow-open-remote"] if self.machine.prefix else []
+        pinned = {"POSTROAD_TEST_COMPATIBILITY": self.compatibility} if self.compatibility else {}
+        self.process = subprocess.Popen([*serve, *remote, *self.arguments], cwd=self.folder, env={**os.environ, **pinned})
 
     def await_ready(self):
         """Wait until it says that it is ready."""
-        deadline = time.monotonic() + START_PATIENCE_S
-        while not self.ready():
-            if self.process.poll() is not None:
-                raise AssertionError(f"the broker ended with {self.process.returncode}:\n{self.tail()}")
-            if time.monotonic() > deadline:
-                raise AssertionError(f"the broker was not ready within {START_PATIENCE_S} s:\n{self.tail()}")
-            time.sleep(0.01)
+        ready = [LAUNCHER, "ready", str(self.process.pid), self.folder, self.api.root.removeprefix("http://")]
+        waited = subprocess.run(ready, stdin=subprocess.DEVNULL, capture_output=True, text=True)
+        if waited.returncode != 0:
+            raise AssertionError(f"broker {self.name}, exit code {self.process.poll()}: {waited.stderr}")
         return self
 
     def ready(self):
@@ -97,7 +92,7 @@ class Broker:
     def stop(self):
         """End it in order; its exit code."""
         self.process.send_signal(signal.SIGTERM)
-        return self.process.wait(timeout=START_PATIENCE_S)
+        return self.process.wait(timeout=STOP_PATIENCE_S)
 
     def restart(self, how="kill"):
         """Kill or stop it, and start it again on the same data."""

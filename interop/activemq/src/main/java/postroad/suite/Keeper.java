@@ -2,31 +2,20 @@ package postroad.suite;
 
 import java.io.IOException;
 import java.io.UncheckedIOException;
-import java.net.InetAddress;
-import java.net.ServerSocket;
-import java.net.Socket;
 import java.nio.file.Files;
 import java.nio.file.Path;
-import java.time.Duration;
 import java.util.Comparator;
+import java.util.List;
 import java.util.stream.Stream;
+import postroad.interop.Launcher;
 
 /** The broker process under the tests. It has a free port, and its files lie in the working folder. */
 final class Keeper {
-    private static final Duration PATIENCE = Duration.ofSeconds(30);
     private static final Path DATA = Path.of("data");
-    private static final Path LOG = Path.of("broker.log");
 
-    final int port;
+    final int port = Launcher.freePort();
+    private final int httpPort = Launcher.freePort();
     private Process process;
-
-    Keeper() {
-        try (ServerSocket free = new ServerSocket(0, 1, InetAddress.getLoopbackAddress())) {
-            port = free.getLocalPort();
-        } catch (IOException failed) {
-            throw new UncheckedIOException(failed);
-        }
-    }
 
     /** Starts the broker with its data, unless it runs. */
     synchronized void start() {
@@ -34,28 +23,10 @@ final class Keeper {
             return;
         }
         try {
-            process = new ProcessBuilder(System.getenv("POSTROAD_BIN"), "serve", "--name", "localhost",
-                            "--data-dir", DATA.toString(), "--listen", "openwire://127.0.0.1:" + port)
-                    .redirectErrorStream(true)
-                    .redirectOutput(ProcessBuilder.Redirect.appendTo(LOG.toFile()))
-                    .start();
-            long deadline = System.nanoTime() + PATIENCE.toNanos();
-            while (!listens()) {
-                if (!process.isAlive() || System.nanoTime() > deadline) {
-                    throw new IllegalStateException("the broker did not start: see " + LOG.toAbsolutePath());
-                }
-                Thread.sleep(5);
-            }
+            process = Launcher.start(Path.of("."), httpPort, List.of("--name", "localhost",
+                    "--listen", "openwire://127.0.0.1:" + port, "--listen", "http://127.0.0.1:" + httpPort));
         } catch (IOException | InterruptedException failed) {
             throw new IllegalStateException(failed);
-        }
-    }
-
-    private boolean listens() {
-        try (Socket socket = new Socket("127.0.0.1", port)) {
-            return socket.isConnected();
-        } catch (IOException refused) {
-            return false;
         }
     }
 

@@ -101,7 +101,7 @@ class ActiveMqProtocolsTest extends ActiveMqBase {
 
     @Test
     void overTlsAUserLogsInAndHasOnlyItsRights(@TempDir Path folder) throws Exception {
-        Process init = new ProcessBuilder(Broker.binary(), "init", "--host", "localhost").directory(folder.toFile()).start();
+        Process init = new ProcessBuilder(Launcher.BINARY, "init", "--host", "localhost").directory(folder.toFile()).start();
         assertEquals(0, init.waitFor());
         KeyStore trusted = KeyStore.getInstance("PKCS12");
         trusted.load(null, null);

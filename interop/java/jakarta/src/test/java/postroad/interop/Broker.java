@@ -2,7 +2,6 @@ package postroad.interop;
 
 import java.io.IOException;
 import java.io.UncheckedIOException;
-import java.net.ServerSocket;
 import java.net.URI;
 import java.net.URLEncoder;
 import java.net.http.HttpClient;
@@ -25,10 +24,10 @@ final class Broker {
     private static final Duration PATIENCE = Duration.ofSeconds(30);
 
     private final HttpClient http = HttpClient.newHttpClient();
-    private final int port;
-    private final int httpPort;
-    private final int mqttPort;
-    final int stompPort;
+    private final int port = Launcher.freePort();
+    private final int httpPort = Launcher.freePort();
+    private final int mqttPort = Launcher.freePort();
+    final int stompPort = Launcher.freePort();
     private final Path folder;
     private final List<String> join;
     private Process process;
@@ -61,13 +60,6 @@ final class Broker {
             throws IOException, InterruptedException {
         join = founder == null ? List.of() : List.of("--join", "127.0.0.1:" + founder.httpPort);
         folder = Files.createTempDirectory(Path.of(System.getenv().getOrDefault("TMPDIR", "/tmp")), "postroad-java-");
-        try (ServerSocket first = new ServerSocket(0); ServerSocket second = new ServerSocket(0);
-                ServerSocket third = new ServerSocket(0); ServerSocket fourth = new ServerSocket(0)) {
-            stompPort = fourth.getLocalPort();
-            mqttPort = third.getLocalPort();
-            port = first.getLocalPort();
-            httpPort = second.getLocalPort();
-        }
         Path file = folder.resolve("broker.toml");
         if (afterInit != null) {
             command("init", file.toString(), "--host", "localhost");
@@ -101,28 +93,7 @@ final class Broker {
     }
 
     private void start() throws IOException, InterruptedException {
-        Path log = folder.resolve("broker.log");
-        Stream<String> serve = Stream.of(binary(), "serve", "--config", folder.resolve("broker.toml").toString(),
-                "--data-dir", folder.resolve("data").toString());
-        process = new ProcessBuilder(Stream.concat(serve, join.stream()).toList())
-                .redirectErrorStream(true)
-                .redirectOutput(ProcessBuilder.Redirect.appendTo(log.toFile()))
-                .start();
-        long deadline = System.nanoTime() + PATIENCE.toNanos();
-        while (!ready()) {
-            if (!process.isAlive() || System.nanoTime() > deadline) {
-                throw new IllegalStateException("the broker did not start:\n" + Files.readString(log));
-            }
-            Thread.sleep(10);
-        }
-    }
-
-    private boolean ready() throws InterruptedException {
-        try {
-            return call("GET", "/readyz", null).statusCode() == 200;
-        } catch (UncheckedIOException refused) {
-            return false;
-        }
+        process = Launcher.start(folder, httpPort, join);
     }
 
     /** Ends the broker as a power cut would, and starts it again on the same data. */
@@ -134,7 +105,7 @@ final class Broker {
     /** Runs a command of the command line for this broker. The text that it prints, after `failed: ` if it fails. */
     String command(String... words) {
         try {
-            ProcessBuilder command = new ProcessBuilder(Stream.concat(Stream.of(binary()), Stream.of(words)).toList());
+            ProcessBuilder command = new ProcessBuilder(Stream.concat(Stream.of(Launcher.BINARY), Stream.of(words)).toList());
             command.environment().put("POSTROAD_URL", "http://127.0.0.1:" + httpPort);
             Path secret = folder.resolve("secrets/admin");
             if (Files.exists(secret)) {
@@ -267,11 +238,6 @@ final class Broker {
 
     private static String path(String kind, String name) {
         return "/api/v1/" + kind + "/" + URLEncoder.encode(name, StandardCharsets.UTF_8).replace("+", "%20");
-    }
-
-    static String binary() {
-        String given = System.getenv("POSTROAD_BIN");
-        return given != null ? given : Path.of("../../../target/debug/postroad").toAbsolutePath().toString();
     }
 
     /** The number of lines in the log that match a regular expression. */

@@ -13,7 +13,6 @@ import jakarta.jms.MessageConsumer;
 import jakarta.jms.MessageProducer;
 import jakarta.jms.Session;
 import java.io.IOException;
-import java.net.ServerSocket;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Set;
@@ -43,10 +42,7 @@ class CompositeDestinationTest {
     /** A broker with ActiveMQ's dialect for all three protocols. */
     private record Site(Broker broker, int stompPort) {
         static Site start(String name, String more) throws IOException, InterruptedException {
-            int port;
-            try (ServerSocket free = new ServerSocket(0)) {
-                port = free.getLocalPort();
-            }
+            int port = Launcher.freePort();
             return new Site(new Broker(name, "openwire", """
                     dialect = "activemq"
                     check_user_id = true

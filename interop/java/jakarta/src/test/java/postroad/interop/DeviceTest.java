@@ -112,7 +112,7 @@ class DeviceTest extends JmsTest {
 
     @Test
     void mosquittoPubReachesAJmsProgramAtAnotherSiteThroughKillsAndACut() throws Exception {
-        ProcessBuilder demo = new ProcessBuilder(Broker.binary(), "demo", "factory").redirectErrorStream(true);
+        ProcessBuilder demo = new ProcessBuilder(Launcher.BINARY, "demo", "factory").redirectErrorStream(true);
         demo.environment().put("CLASSPATH", System.getProperty("java.class.path"));
         Process running = demo.start();
         String said = new String(running.getInputStream().readAllBytes(), UTF_8);
