@@ -1,6 +1,9 @@
 //! What operators see while brokers work.
 
 use super::*;
+use std::time::{Duration, Instant};
+
+const PATIENCE: Duration = Duration::from_secs(30);
 
 #[test]
 fn queues_are_listed_with_what_waits_and_other_brokers_are_asked_by_name() {

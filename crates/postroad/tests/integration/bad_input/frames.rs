@@ -1,7 +1,7 @@
 //! Bytes that are no AMQP, or no AMQP that makes sense: the connection they came on ends, and no other.
 
-use crate::broker::Broker;
-use crate::peer::{HEADER, Peer, begin, frame, sender, transfer};
+use super::broker::Broker;
+use super::peer::{HEADER, Peer, begin, frame, sender, transfer};
 use postroad_amqp_codec::performative::{Open, Performative, Transfer};
 use std::io::{ErrorKind, Read, Write};
 use std::net::Shutdown;

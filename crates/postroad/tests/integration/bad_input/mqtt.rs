@@ -1,6 +1,6 @@
 //! Clients that speak MQTT, and do what they must not.
 
-use crate::broker::{Broker, PATIENCE};
+use super::broker::{Broker, PATIENCE};
 use std::io::{ErrorKind, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 

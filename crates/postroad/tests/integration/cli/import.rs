@@ -1,6 +1,6 @@
 //! Configurations of other brokers, from their files to brokers that run.
 
-use super::{Broker, free_port, run, serve, text};
+use super::{Broker, free_port, run, text};
 use tempfile::TempDir;
 
 fn path(folder: &TempDir, name: &str) -> String {
@@ -31,11 +31,7 @@ fn moved(name: &str, other: &str, port: u16, other_port: u16) -> Broker {
     std::fs::write(&config, written.replace("127.0.0.1:8161", &format!("127.0.0.1:{http}"))).unwrap();
     std::fs::create_dir(folder.path().join("secrets")).unwrap();
     std::fs::write(folder.path().join("secrets/postroad"), "s3cret").unwrap();
-    let process = serve(&folder);
-    let (url, amqp) = (format!("http://127.0.0.1:{http}"), format!("amqp://127.0.0.1:{port}"));
-    let mut broker = Broker { folder, process, listeners: String::new(), url, amqp };
-    broker.wait();
-    broker
+    Broker::in_folder(folder, String::new(), port, http)
 }
 
 /// A client's command that must succeed; what it prints.

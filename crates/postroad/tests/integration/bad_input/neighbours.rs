@@ -1,9 +1,10 @@
 //! Neighbour brokers that lie: names that are not theirs, numbers that don't rise, messages of others, tables that contradict
 //! themselves. Each gets a reason, which operators see too, and touches nothing else.
 
-use crate::broker::{BINARY, Broker, PATIENCE};
-use crate::logins::log_in;
-use crate::peer::{HEADER, Peer, begin, text, transfer};
+use super::broker::{Broker, PATIENCE};
+use super::logins::log_in;
+use super::peer::{HEADER, Peer, begin, text, transfer};
+use crate::BINARY;
 use postroad_amqp_codec::message::{Body, Message};
 use postroad_amqp_codec::performative::{Attach, DeliveryTag, Open, Performative, Role, Transfer};
 use postroad_amqp_codec::sasl::SaslCode;

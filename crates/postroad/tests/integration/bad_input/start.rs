@@ -1,8 +1,10 @@
 //! Starts that can't be: a taken port, a data folder that is in use, newer, damaged or not to be written to. Each says
 //! what and where, ends with 1, and changes nothing.
 
-use crate::broker::{BINARY, Broker, fails, refuses_to_serve, serve, write_config};
+use super::broker::{Broker, fails, refuses_to_serve, serve, write_config};
+use crate::{BINARY, free_port};
 use postroad_amqp_codec::performative::Performative;
+use postroad_testkit::Launcher;
 use std::fs::{self, Permissions};
 use std::net::TcpListener;
 use std::os::unix::fs::PermissionsExt;
@@ -13,7 +15,7 @@ use tempfile::TempDir;
 
 #[test]
 fn a_taken_port_is_told() {
-    let taken = TcpListener::bind("127.0.0.1:0").unwrap();
+    let taken = TcpListener::bind(("127.0.0.1", free_port())).unwrap();
     let address = taken.local_addr().unwrap().to_string();
     let folder = tempfile::tempdir().unwrap();
     write_config(folder.path(), "");
@@ -48,10 +50,10 @@ fn with_a_message(text: &str) -> TempDir {
     peer.begin(0);
     peer.attach_sender(0, "q");
     let durable = b"\x00\x53\x70\xc0\x02\x01\x41";
-    peer.send_raw(0, 0, &[&durable[..], &crate::peer::text(text)].concat());
+    peer.send_raw(0, 0, &[&durable[..], &super::peer::text(text)].concat());
     peer.expect_accepted(0);
     // So that the first one does not stand at the end, where a torn write would be no damage.
-    peer.send_raw(0, 1, &[&durable[..], &crate::peer::text("behind it")].concat());
+    peer.send_raw(0, 1, &[&durable[..], &super::peer::text("behind it")].concat());
     peer.expect_accepted(1);
     broker.kill()
 }
@@ -165,8 +167,7 @@ fn a_folder_that_can_not_be_written_to_is_told() {
     assert!(said.contains(&*data.to_string_lossy()) && said.contains("ermission denied"), "{said}");
     // A folder that is not there, and can't be made.
     let elsewhere = path.join("elsewhere");
-    let mut command = Command::new(BINARY);
-    command.arg("serve").arg("--config").arg(path.join("broker.toml")).arg("--data-dir").arg(&elsewhere);
+    let command = Launcher::new(BINARY, &path).arguments([Path::new("--data-dir"), &elsewhere]).command();
     let said = fails(as_reader(command), 1);
     assert!(said.contains(&*elsewhere.to_string_lossy()) && said.contains("ermission denied"), "{said}");
     fs::set_permissions(&path, Permissions::from_mode(0o755)).unwrap();

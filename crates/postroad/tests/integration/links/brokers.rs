@@ -1,15 +1,14 @@
 //! Broker processes with ports that they keep over a restart.
 
-use super::ports::free_port;
+use crate::{BINARY, free_port, show_log_on_failure, start_broker};
 use postroad_api::ask::{self, Ask};
 use postroad_config::{Options, load};
 use postroad_model::definition::{Backoff, Definition, LinkSettings};
 use postroad_server::{Broker, EngineThread};
-use std::io::{BufRead, BufReader};
+use postroad_testkit::{Launcher, Process};
+use std::cell::Cell;
 use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
-use std::sync::mpsc::{Receiver, channel};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
 /// How long anything may take.
@@ -21,8 +20,9 @@ pub(crate) struct Node {
     folder: TempDir,
     pub(crate) port: u16,
     http: u16,
-    process: Option<Child>,
-    log: Option<Receiver<String>>,
+    process: Option<Process>,
+    /// Lines of the log that `wait_for` has passed, or that come from earlier runs.
+    lines_read: Cell<usize>,
 }
 
 impl Node {
@@ -35,7 +35,7 @@ impl Node {
              [[listener]]\nprotocol = \"http\"\naddress = \"127.0.0.1:{http}\"\n{config}"
         );
         std::fs::write(folder.path().join("broker.toml"), text).unwrap();
-        Self { name, folder, port, http, process: None, log: None }
+        Self { name, folder, port, http, process: None, lines_read: Cell::new(0) }
     }
 
     pub(crate) fn url(&self) -> String {
@@ -70,35 +70,27 @@ impl Node {
 
     /// Starts the broker, and waits until it serves.
     pub(crate) fn start(&mut self) {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_postroad"));
-        command.arg("serve").arg("--config").arg(self.folder.path().join("broker.toml"));
-        command.env("POSTROAD_LOG", "info").stdin(Stdio::null()).stderr(Stdio::piped());
-        let mut process = command.spawn().unwrap();
-        let errors = BufReader::new(process.stderr.take().unwrap());
-        let (tell, log) = channel();
-        let name = self.name;
-        std::thread::spawn(move || {
-            for line in errors.lines().map_while(Result::ok) {
-                eprintln!("{name}: {line}");
-                // A test that has ended reads no more.
-                let _ = tell.send(line);
-            }
-        });
-        (self.process, self.log) = (Some(process), Some(log));
-        self.wait_for("serving AMQP 1.0");
+        self.process = Some(start_broker(self.folder.path(), self.http));
+    }
+
+    fn log(&self) -> String {
+        Launcher::new(BINARY, self.folder.path()).log()
     }
 
     /// Waits for the next line of the log that holds a text.
     #[track_caller]
     pub(crate) fn wait_for(&self, text: &str) -> String {
-        let log = self.log.as_ref().unwrap();
+        let deadline = Instant::now() + PATIENCE;
         loop {
-            let line = log.recv_timeout(PATIENCE);
-            match line {
-                Ok(line) if line.contains(text) => return line,
-                Ok(_) => {}
-                Err(error) => panic!("{} never says {text:?}: {error}", self.name),
+            let log = self.log();
+            let mut unread = log.split_inclusive('\n').enumerate().skip(self.lines_read.get());
+            if let Some((index, line)) = unread.find(|(_, line)| line.ends_with('\n') && line.contains(text))
+            {
+                self.lines_read.set(index + 1);
+                return line.trim_end().to_owned();
             }
+            assert!(Instant::now() < deadline, "{} never says {text:?}", self.name);
+            std::thread::sleep(Duration::from_millis(5));
         }
     }
 
@@ -116,9 +108,8 @@ impl Node {
 
     /// Ends it as a power cut would.
     pub(crate) fn kill(&mut self) {
-        if let Some(mut process) = self.process.take() {
-            process.kill().unwrap();
-            process.wait().unwrap();
+        if self.process.take().is_some() {
+            self.lines_read.set(self.log().lines().count());
         }
     }
 }
@@ -126,5 +117,6 @@ impl Node {
 impl Drop for Node {
     fn drop(&mut self) {
         self.kill();
+        show_log_on_failure(self.folder.path());
     }
 }

@@ -1,7 +1,7 @@
 //! Neighbours that say nonsense of the network, or too much.
 
-use crate::neighbours::{Neighbour, ends_the_link, shown, start};
-use crate::peer::transfer;
+use super::neighbours::{Neighbour, ends_the_link, shown, start};
+use super::peer::transfer;
 use postroad_amqp_codec::Encode;
 use postroad_amqp_codec::message::{Body, Message};
 use postroad_amqp_codec::performative::Transfer;
@@ -38,7 +38,7 @@ impl Neighbour {
         let mut pieces = message.chunks(60_000).peekable();
         while let Some(piece) = pieces.next() {
             let transfer = Transfer { settled: Some(true), more: pieces.peek().is_some(), ..transfer(0, id) };
-            if self.0.socket.write_all(&crate::peer::frame(0, &transfer, piece)).is_err() {
+            if self.0.socket.write_all(&super::peer::frame(0, &transfer, piece)).is_err() {
                 return false;
             }
         }

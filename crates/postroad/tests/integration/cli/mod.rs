@@ -1,28 +1,20 @@
 //! The command line against a broker of its own: what operators type and what they read.
 
-// A panic is how a test fails; the lint's exception does not reach helper functions.
-#![allow(clippy::unwrap_used)]
-
 mod file;
 mod import;
-#[path = "../ports/mod.rs"]
-mod ports;
 mod watched;
 
-use ports::free_port;
+use crate::{BINARY, free_port, show_log_on_failure, start_broker};
+use postroad_testkit::Process;
 use serde_json::Value;
-use std::io::{BufRead, BufReader};
-use std::process::{Child, Command, Output, Stdio};
-use std::time::{Duration, Instant};
+use std::process::{Command, Output, Stdio};
 use tempfile::TempDir;
-
-const BINARY: &str = env!("CARGO_BIN_EXE_postroad");
-const PATIENCE: Duration = Duration::from_secs(30);
 
 /// A broker process with its own folder and ports.
 struct Broker {
+    process: Process,
     folder: TempDir,
-    process: Child,
+    http: u16,
     /// What stands in the configuration before the definitions.
     listeners: String,
     /// For operators' commands.
@@ -33,28 +25,26 @@ struct Broker {
 
 impl Broker {
     fn start(config: &str) -> Self {
+        Self::start_with("", config)
+    }
+
+    /// `settings` are further lines of `[broker]`.
+    fn start_with(settings: &str, config: &str) -> Self {
         let folder = tempfile::tempdir().unwrap();
         let (amqp, http) = (free_port(), free_port());
         let listeners = format!(
-            "[[listener]]\nprotocol = \"amqp\"\naddress = \"127.0.0.1:{amqp}\"\n\
+            "{settings}\n[[listener]]\nprotocol = \"amqp\"\naddress = \"127.0.0.1:{amqp}\"\n\
              [[listener]]\nprotocol = \"http\"\naddress = \"127.0.0.1:{http}\"\n"
         );
         write(&folder, &listeners, config);
-        let process = serve(&folder);
-        let (url, amqp) = (format!("http://127.0.0.1:{http}"), format!("amqp://127.0.0.1:{amqp}"));
-        let mut broker = Self { folder, process, listeners, url, amqp };
-        broker.wait();
-        broker
+        Self::in_folder(folder, listeners, amqp, http)
     }
 
-    /// Until it answers.
-    fn wait(&mut self) {
-        let deadline = Instant::now() + PATIENCE;
-        while self.run(&["status"]).status.code() == Some(3) {
-            assert_eq!(self.process.try_wait().unwrap(), None, "the broker ended");
-            assert!(Instant::now() < deadline, "the broker does not answer");
-            std::thread::yield_now();
-        }
+    /// Starts it with the configuration that the folder has.
+    fn in_folder(folder: TempDir, listeners: String, amqp: u16, http: u16) -> Self {
+        let process = start_broker(folder.path(), http);
+        let (url, amqp) = (format!("http://127.0.0.1:{http}"), format!("amqp://127.0.0.1:{amqp}"));
+        Self { process, folder, http, listeners, url, amqp }
     }
 
     /// Writes another configuration file, which nobody reads yet.
@@ -66,8 +56,7 @@ impl Broker {
     fn restart(&mut self) {
         self.process.kill().unwrap();
         self.process.wait().unwrap();
-        self.process = serve(&self.folder);
-        self.wait();
+        self.process = start_broker(self.folder.path(), self.http);
     }
 
     fn run(&self, arguments: &[&str]) -> Output {
@@ -97,25 +86,13 @@ impl Broker {
 
 impl Drop for Broker {
     fn drop(&mut self) {
-        self.process.kill().ok();
-        self.process.wait().ok();
+        show_log_on_failure(self.folder.path());
     }
 }
 
 fn write(folder: &TempDir, listeners: &str, config: &str) {
     let text = format!("[broker]\nname = \"A\"\n{listeners}{config}");
     std::fs::write(folder.path().join("broker.toml"), text).unwrap();
-}
-
-fn serve(folder: &TempDir) -> Child {
-    let mut command = Command::new(BINARY);
-    command.arg("serve").arg("--config").arg(folder.path().join("broker.toml")).env("POSTROAD_LOG", "info");
-    let mut process = command.stderr(Stdio::piped()).spawn().unwrap();
-    let log = BufReader::new(process.stderr.take().unwrap());
-    std::thread::spawn(move || {
-        log.lines().map_while(Result::ok).for_each(|line| eprintln!("broker: {line}"));
-    });
-    process
 }
 
 fn run(arguments: &[&str], environment: &[(&str, &str)]) -> Output {

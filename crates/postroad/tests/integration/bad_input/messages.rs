@@ -1,7 +1,7 @@
 //! Messages that are none, that hold what AMQP does not allow, or that are too large.
 
-use crate::broker::Broker;
-use crate::peer::{reason, text, transfer};
+use super::broker::Broker;
+use super::peer::{reason, text, transfer};
 use postroad_amqp_codec::performative::{Performative, Transfer};
 
 const BODY: &[u8] = b"\x00\x53\x77\xa1\x01x";
@@ -154,7 +154,7 @@ fn an_oversize_message_for_an_address_of_its_own_is_rejected() {
     let broker = Broker::start(QUEUE_SMALL);
     let mut peer = broker.open();
     peer.begin(0);
-    let mut relay = crate::peer::sender(0, "");
+    let mut relay = super::peer::sender(0, "");
     relay.target = Some(postroad_amqp_codec::terminus::TargetKind::Target(Default::default()));
     peer.attach(&relay);
     let to = |address: &str, size: usize| {

@@ -1,17 +1,18 @@
 //! One broker process: its folder, a port of its own choice, what it logs, how it ends.
 
-use crate::peer::{Peer, flow};
+use super::peer::{Peer, flow};
+use crate::BINARY;
 use postroad_amqp_codec::performative::{Flow, Performative};
+use postroad_testkit::{Launcher, Process};
 use std::io::{BufRead, BufReader, Read};
 use std::net::SocketAddr;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::sync::{Arc, Condvar, Mutex};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
-pub(crate) const BINARY: &str = env!("CARGO_BIN_EXE_postroad");
 /// How long anything may take.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
 
@@ -36,8 +37,8 @@ pub(crate) enum Reader {
 }
 
 pub(crate) struct Broker {
+    process: Process,
     pub(crate) folder: TempDir,
-    process: Child,
     log: Arc<Log>,
     reader: Option<JoinHandle<()>>,
     pub(crate) address: SocketAddr,
@@ -53,7 +54,7 @@ impl Broker {
 
     /// A broker over a folder with a configuration.
     pub(crate) fn in_folder(folder: TempDir) -> Self {
-        let mut process = serve(folder.path()).stderr(Stdio::piped()).spawn().unwrap();
+        let mut process = Process(serve(folder.path()).stderr(Stdio::piped()).spawn().unwrap());
         let errors = BufReader::new(process.stderr.take().unwrap());
         let log = Arc::new(Log::default());
         let shared = Arc::clone(&log);
@@ -164,14 +165,7 @@ impl Broker {
     pub(crate) fn kill(mut self) -> TempDir {
         self.process.kill().unwrap();
         self.process.wait().unwrap();
-        std::mem::replace(&mut self.folder, tempfile::tempdir().unwrap())
-    }
-}
-
-impl Drop for Broker {
-    fn drop(&mut self) {
-        self.process.kill().ok();
-        self.process.wait().ok();
+        self.folder
     }
 }
 
@@ -187,10 +181,8 @@ pub(crate) fn write_config(folder: &Path, config: &str) {
 
 /// The command that serves what is in a folder.
 pub(crate) fn serve(folder: &Path) -> Command {
-    let mut command = Command::new(BINARY);
-    command.arg("serve").arg("--config").arg(folder.join("broker.toml"));
-    command.arg("--data-dir").arg(folder.join("data"));
-    command.env("POSTROAD_LOG", "info").stdin(Stdio::null());
+    let mut command = Launcher::new(BINARY, folder).command();
+    command.env("POSTROAD_LOG", "info");
     command
 }
 

@@ -1,7 +1,7 @@
 //! Clients that say nothing, or do not listen.
 
-use crate::broker::{Broker, PATIENCE};
-use crate::peer::{HEADER, Peer, begin, flow, frame, receiver, text};
+use super::broker::{Broker, PATIENCE};
+use super::peer::{HEADER, Peer, begin, flow, frame, receiver, text};
 use postroad_amqp_codec::performative::{Attach, End, Performative, SenderSettleMode};
 use std::io::Write;
 use std::time::{Duration, Instant};
@@ -148,7 +148,7 @@ fn a_client_that_wants_everything_settled_and_never_reads_takes_bounded_memory()
     let mut lazy = broker.open();
     lazy.begin(0);
     lazy.attach(&Attach { snd_settle_mode: SenderSettleMode::Settled, ..receiver(0, "c") });
-    lazy.put(0, &crate::peer::flow(0, 0, 1_000_000));
+    lazy.put(0, &super::peer::flow(0, 0, 1_000_000));
     lazy.is_alive(1);
     let mut feeder = broker.open();
     feeder.begin(0);

@@ -1,58 +1,31 @@
 //! `postroad journal verify` on the folders of real brokers.
 
-// A panic is how a test fails; the lint's exception does not reach helper functions.
-#![allow(clippy::unwrap_used)]
-
-mod ports;
-
 use std::fs::OpenOptions;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
-use std::process::{Child, Command, Output, Stdio};
-use std::time::{Duration, Instant};
+use std::process::{Command, Output, Stdio};
 
+use postroad_testkit::Process;
 use serde_json::Value;
 
-const BINARY: &str = env!("CARGO_BIN_EXE_postroad");
-const PATIENCE: Duration = Duration::from_secs(30);
+use crate::{BINARY, free_port, start_broker};
 
 /// A broker process; killed when dropped, so that its journal ends without a clean stop.
 struct Broker {
-    process: Child,
+    process: Process,
     amqp: String,
 }
 
 impl Broker {
     fn start(folder: &Path) -> Self {
-        let [amqp, http] = std::array::from_fn(|_| format!("127.0.0.1:{}", ports::free_port()));
-        let file = folder.join("broker.toml");
-        let data = folder.join("data");
+        let (amqp, http) = (free_port(), free_port());
         let text = format!(
-            "[broker]\nname = \"A\"\ndata_dir = {data:?}\n\
-             [[listener]]\nprotocol = \"amqp\"\naddress = \"{amqp}\"\n\
-             [[listener]]\nprotocol = \"http\"\naddress = \"{http}\"\n[[queue]]\nname = \"orders\"\n"
+            "[broker]\nname = \"A\"\n\
+             [[listener]]\nprotocol = \"amqp\"\naddress = \"127.0.0.1:{amqp}\"\n\
+             [[listener]]\nprotocol = \"http\"\naddress = \"127.0.0.1:{http}\"\n[[queue]]\nname = \"orders\"\n"
         );
-        std::fs::write(&file, text).unwrap();
-        let process = Command::new(BINARY)
-            .args(["serve", "--config", file.to_str().unwrap()])
-            .env("POSTROAD_LOG", "error")
-            .spawn()
-            .unwrap();
-        let mut broker = Self { process, amqp: format!("amqp://{amqp}") };
-        let deadline = Instant::now() + PATIENCE;
-        while run(&["status", "--url", &format!("http://{http}")]).status.code() == Some(3) {
-            assert_eq!(broker.process.try_wait().unwrap(), None, "the broker ended");
-            assert!(Instant::now() < deadline, "the broker does not answer");
-            std::thread::yield_now();
-        }
-        broker
-    }
-}
-
-impl Drop for Broker {
-    fn drop(&mut self) {
-        self.process.kill().ok();
-        self.process.wait().ok();
+        std::fs::write(folder.join("broker.toml"), text).unwrap();
+        Self { process: start_broker(folder, http), amqp: format!("amqp://127.0.0.1:{amqp}") }
     }
 }
 

@@ -1,7 +1,7 @@
 //! A log that can't be written, or that nobody reads.
 
-use crate::broker::{Broker, Reader};
-use crate::peer::{HEADER, Peer};
+use super::broker::{Broker, Reader};
+use super::peer::{HEADER, Peer};
 use postroad_amqp_codec::performative::{Open, Performative};
 
 /// Has the broker log a line with a long name in it.

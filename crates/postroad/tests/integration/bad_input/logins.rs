@@ -1,7 +1,7 @@
 //! Logins that are refused.
 
-use crate::broker::Broker;
-use crate::peer::Peer;
+use super::broker::Broker;
+use super::peer::Peer;
 use postroad_amqp_codec::frame::write_sasl_frame;
 use postroad_amqp_codec::sasl::{SaslBody, SaslCode, SaslInit};
 use std::time::{Duration, Instant};

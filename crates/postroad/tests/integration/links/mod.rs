@@ -1,10 +1,6 @@
 //! Links between broker processes.
 
-#![allow(clippy::unwrap_used)]
-
 mod brokers;
-#[path = "../ports/mod.rs"]
-mod ports;
 mod tls;
 
 use brokers::{Node, PATIENCE};

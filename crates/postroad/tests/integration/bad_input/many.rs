@@ -1,7 +1,7 @@
 //! Ten thousand clients, and messages of a hundred mebibytes: what the broker holds stays bounded.
 
-use crate::broker::Broker;
-use crate::peer::{HEADER, Peer, begin, flow, frame, sender, text, transfer};
+use super::broker::Broker;
+use super::peer::{HEADER, Peer, begin, flow, frame, sender, text, transfer};
 use bytes::Bytes;
 use postroad_amqp_codec::performative::{Open, Performative, Transfer};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};

@@ -1,8 +1,8 @@
 //! Links that can't be: unknown destinations, bad selectors, wrong kinds, handles and sessions beyond what is allowed,
 //! credit that makes no sense.
 
-use crate::broker::Broker;
-use crate::peer::{Peer, begin, flow, frame, reason, receiver, sender, text, transfer};
+use super::broker::Broker;
+use super::peer::{Peer, begin, flow, frame, reason, receiver, sender, text, transfer};
 use postroad_amqp_codec::performative::{Attach, Begin, Detach, Flow, Performative, Transfer};
 use postroad_amqp_codec::terminus::{Source, TargetKind};
 use postroad_amqp_codec::{Fields, Symbol, Value};

@@ -1,6 +1,6 @@
 //! A client that writes what it likes: frames one by one, or bytes.
 
-use crate::broker::PATIENCE;
+use super::broker::PATIENCE;
 use bytes::{Bytes, BytesMut};
 use postroad_amqp_codec::frame::{FrameBody, decode_frame, split_frame, write_frame};
 use postroad_amqp_codec::message::{Body, Message};

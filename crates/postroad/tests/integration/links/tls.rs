@@ -1,8 +1,8 @@
 //! TLS: between brokers, and from clients to a broker.
 
 use super::brokers::{Node, PATIENCE};
-use super::ports::free_port;
 use super::{numbered, read_up_to};
+use crate::free_port;
 use bytes::Bytes;
 use postroad_amqp_codec::Encode;
 use postroad_amqp_codec::message::{Body, Message};
@@ -75,7 +75,7 @@ impl Encrypted {
 }
 
 fn run(arguments: &[&str], url: &str, ca: &Path) -> Output {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_postroad"));
+    let mut command = Command::new(crate::BINARY);
     command.args(arguments).env("POSTROAD_URL", url).env("POSTROAD_CA", ca).output().unwrap()
 }
 
