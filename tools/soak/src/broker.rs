@@ -1,19 +1,19 @@
 //! The broker as a process: configured, started, killed.
 
-use std::fs::OpenOptions;
-use std::io::{self, Read, Write};
-use std::net::{IpAddr, SocketAddr, TcpListener, TcpStream};
+use std::io;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use postroad_client::{ConnectOptions, Url};
+use postroad_testkit::{Launcher, Process, reserve_port};
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::books::Violation;
+use crate::plan::Plan;
 
-/// How long a start may take.
-const START: Duration = Duration::from_secs(60);
+/// How long an orderly stop or a REST request may take.
+const PATIENCE: Duration = Duration::from_secs(60);
 
 /// How long any answer to a client may take.
 const ANSWER: Duration = Duration::from_secs(20);
@@ -21,17 +21,14 @@ const ANSWER: Duration = Duration::from_secs(20);
 /// A write that takes so long has others waiting behind it.
 const LONG_WRITE: Duration = Duration::from_micros(1500);
 
-/// What opens a connection (AMQP 1.0 part 5, section 5.3.1): the broker answers with the like.
-const HEADER: [u8; 8] = *b"AMQP\x03\x01\x00\x00";
-
 /// The broker and its folder.
 #[derive(Debug)]
 pub(crate) struct Broker {
-    binary: PathBuf,
+    launcher: Launcher,
     folder: PathBuf,
     amqp: SocketAddr,
     http: SocketAddr,
-    child: Option<Child>,
+    child: Option<Process>,
 }
 
 impl Broker {
@@ -39,10 +36,17 @@ impl Broker {
     ///
     /// # Errors
     /// What the system says.
-    pub(crate) fn prepare(binary: &Path, folder: &Path, host: IpAddr) -> io::Result<Self> {
+    pub(crate) fn prepare(plan: &Plan, folder: &Path) -> io::Result<Self> {
         std::fs::create_dir_all(folder)?;
-        let (amqp, http) = free_ports(host)?;
-        Ok(Self { binary: binary.to_owned(), folder: folder.to_owned(), amqp, http, child: None })
+        let launcher = Launcher::new(&plan.binary, folder).compatibility(&plan.compatibility);
+        let amqp = (Ipv4Addr::LOCALHOST, reserve_port()?).into();
+        let http = (Ipv4Addr::LOCALHOST, reserve_port()?).into();
+        Ok(Self { launcher, folder: folder.to_owned(), amqp, http, child: None })
+    }
+
+    /// The name of its directory.
+    pub(crate) fn name(&self) -> String {
+        self.folder.file_name().unwrap_or_default().display().to_string()
     }
 
     /// Writes the configuration: what is given, with a small journal, so that crashes meet what it does between segments and
@@ -67,7 +71,7 @@ protocol = "http"
 address = "{http}"
 "#
         );
-        std::fs::write(self.folder.join("postroad.toml"), text)
+        std::fs::write(self.launcher.config(), text)
     }
 
     /// Where it serves AMQP.
@@ -81,16 +85,8 @@ address = "{http}"
     /// [`Violation`] if it does not come up.
     pub(crate) fn start(&mut self) -> Result<Duration, Violation> {
         let began = Instant::now();
-        self.spawn()?;
-        while !self.answers() {
-            if let Some(status) = self.exit_status() {
-                return Err(self.failed(&format!("ended at its start ({status})")));
-            }
-            if began.elapsed() > START {
-                return Err(self.failed(&format!("did not answer within {} seconds", START.as_secs())));
-            }
-            std::thread::sleep(Duration::from_millis(1));
-        }
+        let started = self.launcher.start(self.http);
+        self.child = Some(started.map_err(|error| Violation::new(format!("{}: {error}", self.name())))?);
         Ok(began.elapsed())
     }
 
@@ -99,17 +95,7 @@ address = "{http}"
     /// # Errors
     /// [`Violation`] if the program cannot be started.
     pub(crate) fn spawn(&mut self) -> Result<(), Violation> {
-        let start = || {
-            let log = OpenOptions::new().create(true).append(true).open(self.folder.join("broker.log"))?;
-            Command::new(&self.binary)
-                .args(["serve", "--config"])
-                .arg(self.folder.join("postroad.toml"))
-                .stdin(Stdio::null())
-                .stdout(log.try_clone()?)
-                .stderr(log)
-                .spawn()
-        };
-        let child = start().map_err(|e| self.failed(&format!("could not be started: {e}")))?;
+        let child = self.launcher.spawn().map_err(|e| self.failed(&format!("could not be started: {e}")))?;
         self.child = Some(child);
         Ok(())
     }
@@ -141,7 +127,7 @@ address = "{http}"
     pub(crate) fn stop(&mut self) -> Result<(), Violation> {
         self.signal(Signal::TERM)?;
         let began = Instant::now();
-        while self.exit_status().is_none() && began.elapsed() < START {
+        while self.exit_status().is_none() && began.elapsed() < PATIENCE {
             std::thread::sleep(Duration::from_millis(5));
         }
         match self.exit_status() {
@@ -164,7 +150,7 @@ address = "{http}"
     /// Asks REST to do something, at a path below `/api/v1`.
     pub(crate) fn post(&self, path: &str) -> Result<(), Violation> {
         let url = format!("http://{}/api/v1/{path}", self.http);
-        let asked = ureq::post(&url).config().timeout_global(Some(START)).build().send_empty();
+        let asked = ureq::post(&url).config().timeout_global(Some(PATIENCE)).build().send_empty();
         asked.map(drop).map_err(|e| self.failed(&format!("refused {url}: {e}")))
     }
 
@@ -208,6 +194,12 @@ address = "{http}"
         depth.ok_or_else(|| self.failed(&format!("told no depth of {channel}")))
     }
 
+    /// The items of a list that REST shows at a path below `/api/v1`.
+    pub(crate) fn list(&self, path: &str) -> Result<Vec<serde_json::Value>, Violation> {
+        let items = self.ask(path)?["items"].as_array().cloned();
+        items.ok_or_else(|| self.failed(&format!("returned no list for {path}")))
+    }
+
     /// What REST shows at a path below `/api/v1`.
     ///
     /// # Errors
@@ -216,7 +208,7 @@ address = "{http}"
         let url = format!("http://{}/api/v1/{path}", self.http);
         let asked = ureq::get(&url)
             .config()
-            .timeout_global(Some(START))
+            .timeout_global(Some(PATIENCE))
             .build()
             .call()
             .and_then(|mut answer| answer.body_mut().read_to_string());
@@ -229,7 +221,7 @@ address = "{http}"
     /// # Errors
     /// [`Violation`] with the first one.
     pub(crate) fn check_log(&self) -> Result<(), Violation> {
-        let log = std::fs::read_to_string(self.folder.join("broker.log")).unwrap_or_default();
+        let log = self.launcher.log();
         match log.lines().find(|line| line.contains(" ERROR ") || line.contains("panicked")) {
             Some(line) => Err(Violation::new(format!("a broker logged an error: {line}"))),
             None => Ok(()),
@@ -238,36 +230,15 @@ address = "{http}"
 
     /// Says what went wrong, with the end of the log.
     fn failed(&self, what: &str) -> Violation {
-        let log = std::fs::read_to_string(self.folder.join("broker.log")).unwrap_or_default();
-        let lines: Vec<&str> = log.lines().collect();
-        let tail = lines.get(lines.len().saturating_sub(10)..).unwrap_or_default();
-        Violation::new(format!("the broker {what}; its log ends with\n{}", tail.join("\n")))
+        Violation::new(format!(
+            "the broker {} {what}; its log ends with\n{}",
+            self.name(),
+            self.launcher.log_tail()
+        ))
     }
 
     fn exit_status(&mut self) -> Option<std::process::ExitStatus> {
         self.child.as_mut().and_then(|child| child.try_wait().ok()).flatten()
-    }
-
-    /// Whether it serves AMQP.
-    fn answers(&self) -> bool {
-        let ask = || {
-            let mut stream = TcpStream::connect(self.amqp)?;
-            stream.set_read_timeout(Some(ANSWER))?;
-            stream.write_all(&HEADER)?;
-            let mut answer = [0; HEADER.len()];
-            stream.read_exact(&mut answer)?;
-            Ok::<_, io::Error>(answer)
-        };
-        ask().is_ok_and(|answer| answer == HEADER)
-    }
-}
-
-impl Drop for Broker {
-    fn drop(&mut self) {
-        if let Some(child) = &mut self.child {
-            let _ = child.kill();
-            let _ = child.wait();
-        }
     }
 }
 
@@ -275,11 +246,4 @@ impl Drop for Broker {
 fn is_in_disk_wait(stat: &Path) -> bool {
     std::fs::read_to_string(stat)
         .is_ok_and(|text| text.rsplit_once(')').is_some_and(|(_, rest)| rest.starts_with(" D")))
-}
-
-/// Two ports that nobody listens on.
-fn free_ports(host: IpAddr) -> io::Result<(SocketAddr, SocketAddr)> {
-    let amqp = TcpListener::bind((host, 0))?;
-    let http = TcpListener::bind((host, 0))?;
-    Ok((amqp.local_addr()?, http.local_addr()?))
 }

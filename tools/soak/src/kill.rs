@@ -1,6 +1,5 @@
 //! `kill`: rounds of load, each ended by killing the broker.
 
-use std::path::PathBuf;
 use std::thread::{Scope, ScopedJoinHandle};
 use std::time::{Duration, Instant};
 
@@ -14,9 +13,10 @@ use crate::control::Phase;
 use crate::follower::Follower;
 use crate::mark::{PRODUCERS, Place};
 use crate::neighbour;
+use crate::plan::Plan;
 use crate::producer::Producer;
 use crate::random::Random;
-use crate::setup::{self, HOST};
+use crate::setup;
 
 /// Consumers of the queue.
 const CONSUMERS: usize = 3;
@@ -36,19 +36,6 @@ const STANDSTILL: Duration = Duration::from_secs(30);
 /// In what time a broker under load is sure to write something.
 const WRITES: Duration = Duration::from_millis(200);
 
-/// What to do.
-#[derive(Clone, Debug)]
-pub(crate) struct Plan {
-    /// The broker's program.
-    pub(crate) binary: PathBuf,
-    /// A folder for configuration, data and log.
-    pub(crate) folder: PathBuf,
-    pub(crate) rounds: u32,
-    pub(crate) seed: u64,
-    /// Messages of a backlog that nobody reads before the end.
-    pub(crate) backlog: u64,
-}
-
 /// What was done, when no promise was broken.
 #[derive(Clone, Debug)]
 pub(crate) struct Summary {
@@ -62,13 +49,13 @@ pub(crate) struct Summary {
     pub(crate) recoveries: Vec<Duration>,
 }
 
-/// Runs the rounds, then checks what is left.
+/// Runs the rounds, then checks what is left. `backlog` messages lie in a queue that nobody reads before the end.
 ///
 /// # Errors
 /// The first [`Violation`].
-pub(crate) fn run(plan: &Plan) -> Result<Summary, Violation> {
+pub(crate) fn run(plan: &Plan, backlog: u64) -> Result<Summary, Violation> {
     let prepare = || {
-        let broker = Broker::prepare(&plan.binary, &plan.folder, HOST)?;
+        let broker = Broker::prepare(plan, &plan.folder)?;
         broker.configure(&setup::definitions())?;
         Ok::<_, std::io::Error>(broker)
     };
@@ -79,14 +66,14 @@ pub(crate) fn run(plan: &Plan) -> Result<Summary, Violation> {
     let mut run = Run { broker, shared: &shared, random, recoveries: Vec::new() };
     let kept = std::thread::scope(|scope| {
         neighbour::start(scope, &shared.control, &plan.folder);
-        let kept = run.clients_at_work(scope, plan);
+        let kept = run.clients_at_work(scope, plan, backlog);
         // Whatever happened, nobody may stay behind.
         shared.control.set_phase(Phase::Stop);
         kept
     });
     kept?;
     shared.control.check()?;
-    run.audit(plan.backlog)?;
+    run.audit(backlog)?;
     Ok(run.summary())
 }
 
@@ -103,9 +90,10 @@ impl<'env> Run<'env> {
         &mut self,
         scope: &'scope Scope<'scope, 'env>,
         plan: &Plan,
+        backlog: u64,
     ) -> Result<(), Violation> {
         self.recover()?;
-        backlog::fill(&self.broker, plan.backlog)?;
+        backlog::fill(&self.broker, backlog)?;
         let (producers, others) = self.start(scope, plan.seed);
         for round in 1..=plan.rounds {
             self.round().map_err(|violation| Violation::new(format!("round {round}: {violation}")))?;

@@ -5,12 +5,11 @@
 //! into books what the broker has promised it; a promise that is broken ends the run with exit code 1 and the seed.
 //! The seed decides what clients do and when the broker is killed; what that meets inside differs from run to run.
 //!
-//! `postroad-soak links` does the like to three brokers in a row and the lines between them (`links`), and `postroad-soak mesh`
-//! to a network of six, whose clients move about (`mesh`). `postroad-soak cluster` does it to the members of a cluster (`cluster`).
+//! `postroad-soak links`, `mesh` and `cluster` are three topologies of one soak for several brokers (`network`).
 //!
 //! - `kill`: the rounds; `setup`: what the broker has; `audit`: what must be left at the end; `backlog`: a long one that lies there meanwhile;
 //! - `producer`, `consumer`, `follower`: the clients; `clients`: what they share; `control`: in step with the kills;
-//! - `books`: the promises; `mark`: the messages; `broker`: the process; `neighbour`: a busy disk; `random`: chance.
+//! - `books`: the promises; `mark`: the messages; `plan`: the parameters; `broker`: the process; `neighbour`: a busy disk; `random`: chance.
 //!
 //! **What it knows.** What a client may rely on, whatever happens to the broker, and how the
 //! broker is configured.
@@ -23,15 +22,14 @@ mod backlog;
 mod books;
 mod broker;
 mod clients;
-mod cluster;
 mod consumer;
 mod control;
 mod follower;
 mod kill;
-mod links;
 mod mark;
-mod mesh;
 mod neighbour;
+mod network;
+mod plan;
 mod producer;
 mod random;
 mod setup;
@@ -42,7 +40,10 @@ use std::time::Duration;
 
 use clap::{Args, Parser, Subcommand};
 
-use kill::{Plan, Summary};
+use books::Violation;
+use kill::Summary;
+use network::{Topology, cluster, links, mesh};
+use plan::Plan;
 
 /// What a run of `kill` proves that ends without a broken promise.
 const PROVED_BY_KILL: &[&str] = &["AK-10", "AK-11", "DUP-5", "DUP-11", "EX-3"];
@@ -83,7 +84,7 @@ enum Command {
         #[command(flatten)]
         rounds: Rounds,
     },
-    /// Six brokers whose clients move about: brokers are killed, and lines cut, again and again
+    /// Six brokers and two leaves whose clients move about: brokers are killed, and lines cut, again and again
     Mesh {
         #[command(flatten)]
         rounds: Rounds,
@@ -104,43 +105,53 @@ struct Rounds {
     /// What decides chance; taken from the clock if not given
     #[arg(long, value_name = "N")]
     seed: Option<u64>,
+    /// A version or `latest` [default: an older version if --seed is even, otherwise latest]
+    #[arg(long, value_name = "VALUE")]
+    compatibility: Option<String>,
     /// Keep data and logs, also if nothing went wrong
     #[arg(long)]
     keep_data: bool,
 }
 
 impl Rounds {
-    fn plan(&self, name: &str, usual: u32, backlog: u64) -> Plan {
+    fn plan(&self, name: &str, usual: u32) -> Plan {
         let seed = self.seed.unwrap_or_else(seed_of_the_clock);
         let folder = self.dir.join(format!("{name}-{seed}-{}", std::process::id()));
         let rounds = self.rounds.unwrap_or(usual);
-        println!("soak {name}: {rounds} rounds, seed {seed}, data in {}", folder.display());
+        let compatibility = match &self.compatibility {
+            Some(value) => value.clone(),
+            None => self.seed.map_or("latest", plan::compatibility_of).to_owned(),
+        };
+        println!(
+            "soak {name}: {rounds} rounds, seed {seed}, compatibility {compatibility}, data in {}",
+            folder.display()
+        );
         // The brokers are started in this folder, whatever ours is.
         let folder = std::path::absolute(&folder).unwrap_or(folder);
-        Plan { binary: self.broker.clone(), folder, rounds, seed, backlog }
+        Plan { binary: self.broker.clone(), folder, rounds, seed, compatibility }
     }
 }
 
 fn main() -> ExitCode {
     let (rounds, plan, proved, outcome) = match Arguments::parse().command {
         Command::Kill { rounds, backlog } => {
-            let plan = rounds.plan("kill", 50, backlog);
-            let outcome = kill::run(&plan).map(|summary| report(&plan, &summary));
+            let plan = rounds.plan("kill", 50);
+            let outcome = kill::run(&plan, backlog).map(|summary| report(&plan, &summary));
             (rounds, plan, PROVED_BY_KILL, outcome)
         }
         Command::Links { rounds } => {
-            let plan = rounds.plan("links", 100, 0);
-            let outcome = links::run(&plan).map(|summary| println!("{summary}"));
+            let plan = rounds.plan("links", 100);
+            let outcome = run_network(&plan, &links::topology());
             (rounds, plan, PROVED_BY_LINKS, outcome)
         }
         Command::Cluster { rounds } => {
-            let plan = rounds.plan("cluster", 300, 0);
-            let outcome = cluster::run(&plan).map(|summary| println!("{summary}"));
+            let plan = rounds.plan("cluster", 300);
+            let outcome = run_network(&plan, &cluster::topology());
             (rounds, plan, PROVED_BY_CLUSTER, outcome)
         }
         Command::Mesh { rounds } => {
-            let plan = rounds.plan("mesh", 100, 0);
-            let outcome = mesh::run(&plan).map(|summary| println!("{summary}"));
+            let plan = rounds.plan("mesh", 100);
+            let outcome = run_network(&plan, &mesh::topology(&plan));
             (rounds, plan, PROVED_BY_MESH, outcome)
         }
     };
@@ -155,14 +166,19 @@ fn main() -> ExitCode {
         }
         Err(violation) => {
             println!(
-                "VIOLATION with seed {} (data and logs are kept in {}): {violation}",
+                "VIOLATION with seed {} at compatibility {} (data and logs are kept in {}): {violation}",
                 plan.seed,
+                plan.compatibility,
                 plan.folder.display()
             );
             println!("test result: FAILED. 0 passed; 1 failed");
             ExitCode::FAILURE
         }
     }
+}
+
+fn run_network(plan: &Plan, topology: &Topology) -> Result<(), Violation> {
+    network::run(plan, topology).map(|summary| println!("{summary}"))
 }
 
 fn seed_of_the_clock() -> u64 {

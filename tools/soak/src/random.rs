@@ -24,6 +24,17 @@ impl Random {
         low + self.next() % (high.saturating_sub(low) + 1)
     }
 
+    /// An index into a list of `length` items.
+    pub(crate) fn index(&mut self, length: usize) -> usize {
+        usize::try_from(self.between(0, length as u64 - 1)).unwrap_or_default()
+    }
+
+    /// `count` different indexes into a list of `length` items.
+    pub(crate) fn sample(&mut self, count: usize, length: usize) -> Vec<usize> {
+        let mut left: Vec<usize> = (0..length).collect();
+        (0..count).map(|_| left.swap_remove(self.index(left.len()))).collect()
+    }
+
     /// True in so many of a thousand cases.
     pub(crate) const fn happens(&mut self, per_mille: u64) -> bool {
         self.next() % 1000 < per_mille

@@ -1,7 +1,5 @@
 //! What the broker of `kill` has: a queue, two channels, and joins that meet in another queue.
 
-use std::net::{IpAddr, Ipv4Addr};
-
 use crate::backlog::COLD;
 
 /// The queue in which everything from both channels ends.
@@ -13,9 +11,6 @@ pub(crate) const FOLLOWED: &str = "followed";
 /// The named object that nobody reads before the end.
 pub(crate) const UNREAD: &str = "unread";
 
-/// Its own address: outgoing connections have 127.0.0.1, and so can't take its port while it is down.
-pub(crate) const HOST: IpAddr = IpAddr::V4(Ipv4Addr::new(127, 0, 0, 2));
-
 /// From `stream`, two paths lead to the joined queue. The queue gives up on no message: a soak fails more deliveries than any
 /// application.
 pub(crate) fn definitions() -> String {
@@ -23,11 +18,14 @@ pub(crate) fn definitions() -> String {
         r#"[broker]
 name = "soak"
 
-[[queue]]
-name = "work"
+[[policy]]
+queue = "work"
 publisher_dedupe = "message-id"
 publisher_dedupe_window = "1h"
 max_delivery_attempts = -1
+
+[[queue]]
+name = "work"
 
 [[queue]]
 name = "{JOINED}"
