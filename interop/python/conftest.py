@@ -37,14 +37,14 @@ def compatibility_of(node):
 
 
 @contextlib.contextmanager
-def brokers_in(folder, node):
+def brokers_in(folder, node, compatibility=None):
     """Make and start brokers with chosen configurations; all are ended afterwards."""
     node.brokers = brokers = []
 
     def make(config="", arguments=(), start=True, **options):
         own = folder / f"broker-{len(brokers)}"
         own.mkdir()
-        broker = Broker(own, config, **{"compatibility": compatibility_of(node), **options})
+        broker = Broker(own, config, **{"compatibility": compatibility, **options})
         broker.arguments += arguments
         brokers.append(broker)
         return broker.start() if start else broker
@@ -80,14 +80,14 @@ def make_network(request, tmp_path_factory):
 @pytest.fixture
 def make_broker(request, tmp_path):
     """Brokers for one test."""
-    with brokers_in(tmp_path, request.node) as make:
+    with brokers_in(tmp_path, request.node, compatibility_of(request.node)) as make:
         yield make
 
 
 @pytest.fixture(scope="module")
 def make_shared_broker(request, tmp_path_factory):
     """Brokers for all tests of a file. Each test uses names of its own there."""
-    with brokers_in(tmp_path_factory.mktemp("shared"), request.node) as make:
+    with brokers_in(tmp_path_factory.mktemp("shared"), request.node, compatibility_of(request.node)) as make:
         yield make
 
 

@@ -106,6 +106,7 @@ def test_subscriptions_of_the_due_time_get_it(broker):
     assert broker.depth("c") == 0
 
 
+@pytest.mark.compatibility("0.3")
 def test_life_counts_from_sending(broker):
     broker.queues("expired")
     broker.queues("q", expiry_queue="expired")

@@ -59,6 +59,7 @@ def test_refused_names_and_headers(shared):
             shared.connect().receiver(address)
 
 
+@pytest.mark.compatibility("0.3")
 def test_a_linked_broker_without_rules_for_virtual_topics_warns_once(make_broker):
     broker = in_dialect(make_broker, auto_create=True)
     for name in "xyz":

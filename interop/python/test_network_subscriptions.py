@@ -9,10 +9,12 @@ from harness.mqtt import Device
 from harness.stomp import Program
 from harness.waiting import PATIENCE_S
 
+NETWORK_TOPIC = '[[topic]]\nname = "net"\nsubscriptions = "network"\n'
+
 
 @pytest.fixture(scope="module")
 def shared(make_network):
-    return make_network(("AB", "BC"), config='[[topic]]\nname = "net"\nsubscriptions = "network"\n')
+    return make_network(("AB", "BC"), config=NETWORK_TOPIC)
 
 
 @pytest.fixture
@@ -158,7 +160,9 @@ def test_the_members_of_a_group_at_two_sites_share_its_publications(line, qos, e
     assert members[0].is_quiet()
 
 
-def test_a_connection_at_another_broker_takes_over_with_the_backlog(line):
+def test_a_connection_at_another_broker_takes_over_with_the_backlog(make_network):
+    # From 0.4 on, the retained will of the old connection is not published.
+    line = make_network(("AB", "BC"), config=NETWORK_TOPIC, broker='compatibility = "0.3"')
     will = {"topic": "net/van/state", "payload": "lost", "qos": 1, "retain": True}
     watcher, old = Device(line["A"].mqtt_port), Device(line["A"].mqtt_port, "van", clean=False, expiry=600, will=will)
     old.paho._reconnect_on_failure = False

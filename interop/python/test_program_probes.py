@@ -15,8 +15,10 @@ def shared(make_shared_broker):
 
 
 @pytest.mark.parametrize("name", PROBES)
-def test_a_probe(shared, name):
-    assert run(name, shared, shared.amqp_port) == PROBES[name]["postroad"]
+def test_a_probe(shared, make_broker, name):
+    # From 0.4 on, NACK rejects the message in ActiveMQ's dialect.
+    broker = in_dialect(make_broker, auto_create=True, compatibility="0.3") if name == "stomp_nack" else shared
+    assert run(name, broker, broker.amqp_port) == PROBES[name]["postroad"]
 
 
 def test_each_difference_has_its_reason():

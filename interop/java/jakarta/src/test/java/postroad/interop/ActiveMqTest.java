@@ -338,10 +338,18 @@ class ActiveMqTest extends ActiveMqBase {
 
     @Test
     void whatIsNotOfferedIsRefused() throws Exception {
-        Session session = session("");
-        for (var destination : List.of(new ActiveMQQueue("Consumer.A.VirtualTopic.>"), new ActiveMQTopic("ActiveMQ.Advisory.MasterBroker"))) {
-            assertTrue(assertThrows(JMSException.class, () -> session.createConsumer(destination)).getMessage().contains("NOT_SUPPORTED"));
+        // From compatibility 0.4 on, the default rule for virtual topics supports this wildcard.
+        Broker older = Broker.at("0.3", "openwire");
+        try (Connection connection = connectTo(older.openWireAddress())) {
+            Session old = connection.createSession(false, Session.AUTO_ACKNOWLEDGE);
+            var wildcard = new ActiveMQQueue("Consumer.A.VirtualTopic.>");
+            assertTrue(assertThrows(JMSException.class, () -> old.createConsumer(wildcard)).getMessage().contains("NOT_SUPPORTED"));
+        } finally {
+            older.end();
         }
+        Session session = session("");
+        var advisory = new ActiveMQTopic("ActiveMQ.Advisory.MasterBroker");
+        assertTrue(assertThrows(JMSException.class, () -> session.createConsumer(advisory)).getMessage().contains("NOT_SUPPORTED"));
         assertThrows(JMSException.class, () -> session.createProducer(new ActiveMQQueue("Q.>")));
     }
 

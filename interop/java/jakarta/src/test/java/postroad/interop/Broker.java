@@ -29,7 +29,7 @@ final class Broker {
     private final int mqttPort = Launcher.freePort();
     final int stompPort = Launcher.freePort();
     private final Path folder;
-    private final List<String> join;
+    private final List<String> arguments;
     private Process process;
 
     /** Starts a broker that makes queues and channels by first use. */
@@ -48,17 +48,22 @@ final class Broker {
 
     /** With a `founder` it is a member of that one's cluster. */
     Broker(String name, String protocol, String more, Broker founder) throws IOException, InterruptedException {
-        this(name, protocol, more, founder, null);
+        this(name, protocol, more, founder == null ? List.of() : List.of("--join", "127.0.0.1:" + founder.httpPort), null);
     }
 
     /** Starts a broker on the file of `postroad init` with these changes. Its commands are those of `admin`. */
     static Broker afterInit(UnaryOperator<String> change) throws IOException, InterruptedException {
-        return new Broker("", "", "", null, change);
+        return new Broker("", "", "", List.of(), change);
     }
 
-    private Broker(String name, String protocol, String more, Broker founder, UnaryOperator<String> afterInit)
+    /** Starts a broker at an older compatibility value. */
+    static Broker at(String compatibility, String protocol) throws IOException, InterruptedException {
+        return new Broker("A", protocol, "", List.of("--compatibility", compatibility), null);
+    }
+
+    private Broker(String name, String protocol, String more, List<String> arguments, UnaryOperator<String> afterInit)
             throws IOException, InterruptedException {
-        join = founder == null ? List.of() : List.of("--join", "127.0.0.1:" + founder.httpPort);
+        this.arguments = arguments;
         folder = Files.createTempDirectory(Path.of(System.getenv().getOrDefault("TMPDIR", "/tmp")), "postroad-java-");
         Path file = folder.resolve("broker.toml");
         if (afterInit != null) {
@@ -93,7 +98,7 @@ final class Broker {
     }
 
     private void start() throws IOException, InterruptedException {
-        process = Launcher.start(folder, httpPort, join);
+        process = Launcher.start(folder, httpPort, arguments);
     }
 
     /** Ends the broker as a power cut would, and starts it again on the same data. */
