@@ -33,6 +33,7 @@ def make_site(make_broker):
     return make
 
 
+@pytest.mark.compatibility("0.3")
 def test_a_consumer_directs_a_topic_into_a_queue_only_while_it_may_send_there(make_site):
     site = make_site()
     virtual = "Consumer.A.VirtualTopic.X"
