@@ -6,6 +6,7 @@ use postroad_proxy::Line;
 use rustix::process::Signal;
 
 use super::brokers::MEMBERS;
+use super::ledger::Ledger;
 use super::{Run, wait_for};
 use crate::books::Violation;
 
@@ -53,13 +54,21 @@ impl Run<'_> {
 
     /// Waits until a producer gets one more confirm.
     pub(super) fn await_confirm(&self) -> Result<(), Violation> {
-        let confirmed = || self.traffic.total(|ledger| ledger.confirmed);
-        let before = confirmed();
+        self.await_next("confirm", |ledger| ledger.confirmed)
+    }
+
+    /// Waits until a consumer gets one more message.
+    pub(super) fn await_delivery(&self) -> Result<(), Violation> {
+        self.await_next("delivery", |ledger| ledger.deliveries)
+    }
+
+    fn await_next(&self, event: &str, counter: fn(&Ledger) -> u64) -> Result<(), Violation> {
+        let before = self.traffic.total(counter);
         wait_for(|| {
-            if confirmed() > before || self.traffic.control.check().is_err() {
+            if self.traffic.total(counter) > before || self.traffic.control.check().is_err() {
                 return Ok(());
             }
-            Err(Violation::new("nothing is confirmed any more".into()))
+            Err(Violation::new(format!("there was no further {event}")))
         })?;
         self.traffic.control.check()
     }

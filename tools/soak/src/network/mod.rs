@@ -120,14 +120,11 @@ impl Run<'_> {
                 pass.clone_from(&topology.faults);
             }
             let Fault { name, inject } = pass.swap_remove(self.random.index(pass.len()));
+            let in_round = |violation| Violation::new(format!("round {round} ({name}): {violation}"));
+            // On a slow machine, the fault would otherwise come before messages flow again.
+            self.await_delivery().map_err(in_round)?;
             self.pause(100, 800);
-            let done = self
-                .traffic
-                .control
-                .check()
-                .and_then(|()| (topology.check)(self))
-                .and_then(|()| inject(self));
-            done.map_err(|violation| Violation::new(format!("round {round} ({name}): {violation}")))?;
+            (topology.check)(self).and_then(|()| inject(self)).map_err(in_round)?;
             *self.summary.faults.entry(name).or_default() += 1;
         }
         (topology.check)(self)?;
