@@ -287,7 +287,7 @@ def test_a_broker_on_the_route_decides_whether_an_echo_is_needed(make_broker, ma
     sender, reader = device(a.mqtt_port), device(b.mqtt_port, "t/#", "ready")
     a.api.must("PUT", "links", "HUB", body={"to": "HUB", "address": [hub.url], "direction": "out"})
     b.api.must("PUT", "links", "HUB", body={"to": "HUB", "address": [hub.url]})
-    eventually(lambda: "ready" in str(a.api.must("GET", "network", "demand")))
+    eventually(lambda: all(name in str(a.api.must("GET", "network", "demand")) for name in ("ready", "t/#")))
     sender.publish("ready", "linked", qos=1)
     assert heard(reader) == ("ready", "linked")
     sender.publish("t/local", "once", qos=1)
