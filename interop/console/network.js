@@ -7,8 +7,6 @@ import { setTimeout as pause } from 'node:timers/promises';
 import rhea from 'rhea';
 import { BINARY, BrokerProcess, freePorts } from '../node/launcher.js';
 
-// The tests that assert older behaviour are not pinned yet.
-process.env.POSTROAD_TEST_COMPATIBILITY ??= 'unset';
 const PATIENCE_MS = 30_000;
 
 /** A broker that runs. */

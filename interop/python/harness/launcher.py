@@ -7,8 +7,5 @@ ROOT = pathlib.Path(__file__).resolve().parents[3]
 BINARY = os.environ.get("POSTROAD_BIN") or str(ROOT / "target" / "debug" / "postroad")
 LAUNCHER = os.environ.get("POSTROAD_LAUNCHER") or str(pathlib.Path(BINARY).with_name("postroad-launch"))
 
-# Not all Python tests that assert older behaviour are pinned yet.
-os.environ.setdefault("POSTROAD_TEST_COMPATIBILITY", "unset")
-
 if not os.path.exists(LAUNCHER):
     raise FileNotFoundError(f"{LAUNCHER} does not exist: run `cargo build -p postroad-testkit`, or set POSTROAD_LAUNCHER")

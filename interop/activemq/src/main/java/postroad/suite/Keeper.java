@@ -23,7 +23,7 @@ final class Keeper {
             return;
         }
         try {
-            process = Launcher.start(Path.of("."), httpPort, List.of("--name", "localhost", "--compatibility", "0.3",
+            process = Launcher.start(Path.of("."), httpPort, List.of("--name", "localhost",
                     "--listen", "openwire://127.0.0.1:" + port, "--listen", "http://127.0.0.1:" + httpPort));
         } catch (IOException | InterruptedException failed) {
             throw new IllegalStateException(failed);
