@@ -19,6 +19,7 @@ jobs:
       - run: cargo xtask mqi target/mqi && packaging/build-mqi-deb target/mqi
       - run: packaging/check target/release/postroad && helm package packaging/helm/postroad --destination target
       - run: python3 -m venv target/python && target/python/bin/pip install -r interop/python/requirements.txt
+      - run: cargo build --release --locked --package postroad-testkit
       - run: POSTROAD_BIN=$PWD/target/release/postroad target/python/bin/pytest interop/python/with_servers.py
       - run: packaging/build-site
       - run: sudo --preserve-env=HOME env "PATH=$PATH" packaging/test-image target/release/postroad

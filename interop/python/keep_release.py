@@ -98,5 +98,5 @@ if __name__ == "__main__":
     kept = pathlib.Path(__file__).parent / "releases" / sys.argv[1]
     kept.mkdir(exist_ok=True)
     for keep in [keep_offers, keep_sites, keep_cluster, keep_standby]:
-        with tempfile.TemporaryDirectory() as folder, brokers_in(pathlib.Path(folder), types.SimpleNamespace()) as make_broker:
+        with tempfile.TemporaryDirectory() as folder, brokers_in(pathlib.Path(folder), types.SimpleNamespace(), "unset") as make_broker:
             keep(make_broker, kept)

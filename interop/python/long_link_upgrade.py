@@ -10,7 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from harness import eventually
-from harness.broker import BEFORE, BEFORE_VERSION, BINARY
+from harness.broker import BEFORE, BEFORE_DEFAULT, BEFORE_VERSION, BINARY
 from harness.client import Client, Refused
 
 pytestmark = pytest.mark.compatibility("unset")
@@ -122,7 +122,7 @@ def test_a_line_of_brokers_is_upgraded_under_load_and_loses_nothing(order, make_
             for upgraded in map(brokers.get, order):
                 assert upgraded.stop() == 0
                 upgraded.program = BINARY
-                assert upgraded.start().api.must("GET", "status")["compatibility"] == BEFORE_VERSION
+                assert upgraded.start().api.must("GET", "status")["compatibility"] == BEFORE_DEFAULT
                 await_progress(streams)
                 if upgraded is a and b.program != BINARY and BEFORE_VERSION == "0.2":
                     eventually(lambda: "subscriptions and retained publications of the network" in lacks(a, "B"))

@@ -9,7 +9,7 @@ import threading
 import pytest
 
 from harness import Cluster, Refused, eventually, proves
-from harness.broker import BEFORE, BEFORE_VERSION, BINARY
+from harness.broker import BEFORE, BEFORE_DEFAULT, BEFORE_VERSION, BINARY
 from harness.cluster import FAILOVER_S
 
 pytestmark = pytest.mark.compatibility("unset")
@@ -75,7 +75,7 @@ def test_members_are_upgraded_one_by_one_under_load(make_broker, machines):
     refusal = one.api.call("POST", "members", body={"info": info, "found_at": one.api.root})
     assert f"records of level {level}, and this version of Postroad reads up to level 0" in refusal.message
     c.kill_leader()
-    assert c.leader().api.must("GET", "status")["compatibility"] == BEFORE_VERSION
+    assert c.leader().api.must("GET", "status")["compatibility"] == BEFORE_DEFAULT
     depth = c.leader().depth("q", "queues")
     assert depth - producer.confirmed in (0, 1)
     assert [int(body.strip()) for body in c.leader().connect().receiver("q").accept(depth)] == list(range(depth))

@@ -483,7 +483,9 @@ def test_a_behaviour_is_that_of_its_release(name, variant, make_broker):
     def make(**options):
         if is_configured:
             return make_broker(broker=f'compatibility = "{variant}"', **options)
-        broker = make_broker(start=False, **options)
+        # Releases from 0.4 on have their own behaviour only with the setting.
+        setting = f'compatibility = "{BEFORE_VERSION}"' if BEFORE_VERSION >= "0.4" else ""
+        broker = make_broker(start=False, broker=setting, **options)
         broker.program = BEFORE
         broker.start()
         if variant == "upgraded":

@@ -96,6 +96,7 @@ pub(crate) fn many_queues(workspace: &Workspace, report: &mut Report) -> Result<
 
 /// Runs the differential tester; true if it finds no difference from ActiveMQ. `POSTROAD_BIN` names another binary to test.
 pub(crate) fn parity(workspace: &Workspace, arguments: &[String]) -> Result<bool, String> {
+    run::must(rust::cargo(workspace).args(["build", "--locked", "--quiet", "--package=postroad-testkit"]))?;
     let suites = match std::env::var_os("POSTROAD_BIN") {
         Some(binary) => {
             Suites::of(workspace, std::fs::canonicalize(binary).map_err(|e| format!("POSTROAD_BIN: {e}"))?)
@@ -106,7 +107,7 @@ pub(crate) fn parity(workspace: &Workspace, arguments: &[String]) -> Result<bool
     let mut python = Command::new(suites.python_program()?);
     python.arg("-B").arg(suites.sources.join("parity").join("parity.py")).args(arguments);
     python.env("PYTHONPATH", modules.map_err(|e| e.to_string())?).env("POSTROAD_BIN", &suites.broker);
-    run::status(&mut python)
+    run::status(python.env("POSTROAD_LAUNCHER", workspace.cargo_target().join("debug/postroad-launch")))
 }
 
 /// The tester's saved scenarios, and fixed seeds that use all features.
@@ -235,6 +236,8 @@ pub(crate) struct Suites {
     requirements: PathBuf,
     output: PathBuf,
     broker: PathBuf,
+    /// The compatibility of brokers whose tests name none, if not the launcher's default.
+    compatibility: Option<&'static str>,
 }
 
 impl Suites {
@@ -246,12 +249,12 @@ impl Suites {
     fn of(workspace: &Workspace, broker: PathBuf) -> Self {
         let (sources, output) = (workspace.root().join("interop"), workspace.output().join("interop"));
         let requirements = sources.join("python").join("requirements.txt");
-        Self { sources, deselected: Vec::new(), requirements, output, broker }
+        Self { sources, deselected: Vec::new(), requirements, output, broker, compatibility: None }
     }
 
-    /// The same broker under the tests of another checkout.
+    /// The same broker under the tests of an earlier release, which expect the broker's own default compatibility.
     pub(crate) fn with_tests_of(self, checkout: &Path, deselected: Vec<String>) -> Self {
-        Self { sources: checkout.join("interop"), deselected, ..self }
+        Self { sources: checkout.join("interop"), deselected, compatibility: Some("unset"), ..self }
     }
 
     /// Runs one of [`SUITES`]. `selection` has further arguments of its test runner.
@@ -277,6 +280,7 @@ impl Suites {
     fn command(&self, program: impl AsRef<Path>, folder: &str, arguments: &[&str]) -> Command {
         let mut command = Command::new(program.as_ref());
         command.args(arguments).current_dir(self.sources.join(folder)).env("POSTROAD_BIN", &self.broker);
+        command.envs(self.compatibility.map(|value| ("POSTROAD_TEST_COMPATIBILITY", value)));
         command
     }
 

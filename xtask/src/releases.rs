@@ -39,8 +39,9 @@ const BESIDE: [&str; 8] = [
 
 /// Files that assert nothing, and that the tests of 0.2 get in today's form: they let the tests run beside each other, and
 /// with Debian's Go and Node.
-const SCAFFOLDING: [&str; 5] = [
+const SCAFFOLDING: [&str; 6] = [
     "interop/python/harness/broker.py",
+    "interop/python/harness/launcher.py",
     "interop/python/harness/ports.py",
     "interop/go/broker_test.go",
     "interop/console/package.json",

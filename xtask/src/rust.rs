@@ -58,7 +58,7 @@ fn packages(crates: &[String]) -> Vec<String> {
 /// Cargo compiles a crate again for each set of features. With all targets, programs and tests have the same set.
 pub(crate) fn build(workspace: &Workspace, release: bool) -> Result<PathBuf, String> {
     let targets: &[&str] = if release {
-        &["--release", "--bin", "postroad", "--bin", "postroad-soak"]
+        &["--release", "--bin", "postroad", "--bin", "postroad-soak", "--bin", "postroad-launch"]
     } else {
         &[WITHOUT_JEMALLOC, "--all-targets"]
     };

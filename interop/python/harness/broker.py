@@ -18,6 +18,8 @@ from harness.waiting import eventually
 # The binary of an earlier release, for the upgrade tests. Without one they use this build, which defaults to the behaviour of 0.3.
 BEFORE = os.environ.get("POSTROAD_BEFORE") or BINARY
 BEFORE_VERSION = os.environ.get("POSTROAD_BEFORE_VERSION", "0.3")
+# Its compatibility without a setting.
+BEFORE_DEFAULT = min(BEFORE_VERSION, "0.3")
 STOP_PATIENCE_S = 30.0
 # Small files: a test writes little, and hundreds of brokers come and go.
 SEGMENT_SIZE = "8MiB"

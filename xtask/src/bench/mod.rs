@@ -212,7 +212,14 @@ fn build(workspace: &Workspace, is_built: bool) -> Result<Programs, String> {
     }
     let mut build = Command::new("cargo");
     build.args(["build", "--release", "--package", "postroad", "--package", "postroad-bench"]);
-    build.args(["--package", "postroad-hot-paths", "--package", "postroad-load"]);
+    build.args([
+        "--package",
+        "postroad-hot-paths",
+        "--package",
+        "postroad-load",
+        "--package",
+        "postroad-testkit",
+    ]);
     run::must(build.args(["--locked", "--quiet"]).current_dir(workspace.root()))?;
     Ok(programs(workspace))
 }
