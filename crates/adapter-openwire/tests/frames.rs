@@ -2,15 +2,16 @@
 
 #![cfg(test)]
 
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::{Bytes, BytesMut};
+use postroad_adapter_fixture::Broker;
 use postroad_adapter_openwire::{Adapter, AdapterConfig, ProtocolAdapter};
-use postroad_engine::{Command, ConnId, Effect, Engine, Now, Step};
+use postroad_engine::{Command, ConnId, Now};
 use postroad_model::settings::BrokerSettings;
 use postroad_openwire::*;
-use postroad_wire::{Budget, Output};
+use postroad_wire::Budget;
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 const NOW: Now = Now { wall: 1_000, mono: 1_000 };
@@ -19,13 +20,9 @@ const ASKS: Head = Head { id: 1, response_required: true };
 
 /// A broker with one client at a time.
 struct World {
-    engine: Engine,
+    broker: Broker,
     adapter: Adapter,
     conn: u64,
-    held: VecDeque<(Step, Effect)>,
-    written: Step,
-    durable: Step,
-    syncs: bool,
     /// The messages that the present connection was sent.
     delivered: Vec<Message>,
 }
@@ -122,21 +119,8 @@ impl World {
     }
 
     fn with(settings: BrokerSettings) -> Self {
-        let settings = BrokerSettings { auto_create_queues: vec![">".into()], ..settings };
-        let mut engine = Engine::new(settings, [1; 16]);
-        engine.recovered(false);
-        engine.bootstrap(NOW.wall);
-        let (held, delivered) = Default::default();
-        let mut world = Self {
-            engine,
-            adapter: adapter(0),
-            conn: 0,
-            held,
-            written: Step(0),
-            durable: Step(0),
-            syncs: true,
-            delivered,
-        };
+        let broker = Broker::new(BrokerSettings { auto_create_queues: vec![">".into()], ..settings });
+        let mut world = Self { broker, adapter: adapter(0), conn: 0, delivered: Vec::new() };
         world.reconnect();
         world
     }
@@ -144,7 +128,7 @@ impl World {
     /// The broker does not notice that the last connection is lost.
     fn replace(&mut self) {
         self.conn += 1;
-        (self.adapter, self.syncs, self.delivered) = (adapter(self.conn), true, Vec::new());
+        (self.adapter, self.broker.syncs, self.delivered) = (adapter(self.conn), true, Vec::new());
     }
 
     fn reconnect(&mut self) {
@@ -161,15 +145,7 @@ impl World {
 
     /// Sends bytes in one write. The answers, each as its name, or as the text of its error.
     fn say_bytes(&mut self, mut input: BytesMut) -> Vec<String> {
-        let (mut commands, mut answers) = (Vec::new(), BytesMut::new());
-        self.adapter.input(NOW.mono, &mut input, &mut commands);
-        let rests = (0..1_000).any(|_| {
-            let (busy, mut out) = (self.work(&mut commands), Output::new());
-            self.adapter.output(&mut out, &mut commands);
-            answers.put(out);
-            !busy && commands.is_empty()
-        });
-        assert!(rests);
+        let mut answers = self.broker.exchange(&mut self.adapter, &mut input);
         let shown = |frame: Structure| match frame {
             Structure::ExceptionResponse(refusal) => refusal.error.unwrap().message.unwrap(),
             Structure::ConnectionError(refusal) => {
@@ -185,24 +161,6 @@ impl World {
             other => other.name().to_owned(),
         };
         std::iter::from_fn(|| decode(&mut answers, usize::MAX).unwrap()).map(shown).collect()
-    }
-
-    /// One turn of the engine; whether something happened.
-    fn work(&mut self, commands: &mut Vec<Command>) -> bool {
-        commands.drain(..).for_each(|command| self.engine.handle(NOW, command));
-        let (mut busy, mut out) = (self.engine.run(NOW, 64), postroad_engine::Output::default());
-        self.engine.take_output(&mut out);
-        self.written = out.steps.last().map_or(self.written, |step| step.step);
-        if self.syncs && self.durable < self.written {
-            (self.durable, busy) = (self.written, true);
-            self.engine.became_durable(self.durable);
-        }
-        self.held.extend(out.effects);
-        while let Some((_, effect)) = self.held.pop_front_if(|(after, _)| *after <= self.durable) {
-            self.adapter.effect(effect, commands);
-            busy = true;
-        }
-        busy
     }
 
     /// The numbers of the messages in a queue, as a browser on a new connection sees them.
@@ -234,9 +192,9 @@ fn the_responses_to_sends_commits_acknowledgements_and_a_close_wait_for_the_disk
             4 => vec![enlisted.into(), order(TransactionInfo::COMMIT, 1)],
             _ => vec![send(unanswered.clone()), remove(connection())],
         };
-        world.syncs = false;
+        world.broker.syncs = false;
         assert!(world.say(&frames).is_empty(), "{case}");
-        world.syncs = true;
+        world.broker.syncs = true;
         assert_eq!(world.say(&[]), ["Response"], "{case}");
     }
 }
@@ -247,17 +205,17 @@ fn a_send_that_comes_again_is_stored_once_unless_it_was_refused() {
     world.say(&[send(message("q", 1)), send(message("q,r", 2))]);
     world.reconnect();
     assert_eq!(world.say(&[send(message("q", 1)), send(message("q,r", 2))]), ["Response"; 2]);
-    world.syncs = false;
+    world.broker.syncs = false;
     assert!(
         world.say(&[send(message("q", 3)), send(message("q", 3))]).is_empty(),
         "the first is not on disk"
     );
-    world.syncs = true;
+    world.broker.syncs = true;
     assert_eq!(world.say(&[]), ["Response"; 2]);
     assert_eq!(world.contents("r"), [2]);
-    world.engine.set_disk_full(true);
+    world.broker.engine.set_disk_full(true);
     assert!(world.say(&[send(message("q", 4))])[0].starts_with("DISK_FULL"));
-    world.engine.set_disk_full(false);
+    world.broker.engine.set_disk_full(false);
     world.say(&[send(message("q", 5)), send(message("q", 4)), send(message("q", 5))]);
     assert_eq!(world.contents("q"), [1, 2, 3, 5, 4]);
 }
@@ -361,7 +319,7 @@ fn an_xa_transaction_that_a_failover_repeats_is_committed_once_and_a_new_one_may
         ]
     };
     let (mut world, commit) = (World::new(), [xa(TransactionInfo::COMMIT_PREPARED, 4)]);
-    world.syncs = false;
+    world.broker.syncs = false;
     assert!(!world.say(&branch(1, 3)).contains(&"IntegerResponse".to_owned()), "the vote waits for the disk");
     for (sequence, prepare, commits) in [(1, 3, false), (1, 3, true), (1, 3, true), (2, 9, true)] {
         world.reconnect();

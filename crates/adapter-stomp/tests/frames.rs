@@ -2,33 +2,28 @@
 
 #![cfg(test)]
 
-use bytes::{BufMut, BytesMut};
+use bytes::BytesMut;
+use postroad_adapter_fixture::Broker;
 use postroad_adapter_stomp::ProtocolAdapter;
 use postroad_adapter_stomp::{Adapter, AdapterConfig};
-use postroad_engine::{Command, ConnId, Effect, Engine, Now, Step};
+use postroad_engine::ConnId;
+use postroad_model::compatibility::Compatibility;
 use postroad_model::settings::BrokerSettings;
 use postroad_stomp::{Decoder, Frame, Version};
-use postroad_wire::{Budget, Output};
+use postroad_wire::Budget;
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
-use std::collections::VecDeque;
 use std::sync::Arc;
-
-const NOW: Now = Now { wall: 1_000, mono: 1_000 };
 
 /// A broker with one client at a time.
 struct World {
-    engine: Engine,
+    broker: Broker,
     adapter: Adapter,
     conn: u64,
     input: BytesMut,
-    held: VecDeque<(Step, Effect)>,
-    written: Step,
-    durable: Step,
-    syncs: bool,
 }
 
-fn adapter(conn: u64) -> Adapter {
+fn adapter(conn: u64, now: u64) -> Adapter {
     let unfinished = Budget::new(1 << 20);
     let config = AdapterConfig {
         anonymous: true,
@@ -37,31 +32,17 @@ fn adapter(conn: u64) -> Adapter {
         unfinished,
         seed: 1,
         wall_clock: || 0,
-        compatibility: Default::default(),
+        compatibility: Compatibility::NEWEST,
         serves_tools: false,
     };
-    Adapter::new(ConnId(conn), Arc::new(config), "test".into(), NOW.mono)
+    Adapter::new(ConnId(conn), Arc::new(config), "test".into(), now)
 }
 
 impl World {
     fn new() -> Self {
-        let mut engine = Engine::new(
-            BrokerSettings { auto_create_queues: vec![">".into()], ..BrokerSettings::default() },
-            [1; 16],
-        );
-        engine.recovered(false);
-        engine.bootstrap(NOW.wall);
-        let (input, held) = Default::default();
-        let mut world = Self {
-            engine,
-            adapter: adapter(0),
-            conn: 0,
-            input,
-            held,
-            written: Step(0),
-            durable: Step(0),
-            syncs: true,
-        };
+        let broker =
+            Broker::new(BrokerSettings { auto_create_queues: vec![">".into()], ..BrokerSettings::default() });
+        let mut world = Self { adapter: adapter(0, broker.now), broker, conn: 0, input: BytesMut::new() };
         world.reconnect();
         world
     }
@@ -69,9 +50,11 @@ impl World {
     fn reconnect(&mut self) {
         let mut commands = Vec::new();
         self.adapter.lost(&mut commands);
-        self.work(&mut commands);
+        self.broker.handle(commands);
+        while self.broker.work() {}
         self.conn += 1;
-        (self.adapter, self.input, self.syncs) = (adapter(self.conn), BytesMut::new(), true);
+        (self.adapter, self.input, self.broker.syncs) =
+            (adapter(self.conn, self.broker.now), BytesMut::new(), true);
         assert_eq!(self.say(&["CONNECT accept-version:1.2 client-id:me"]), ["CONNECTED"]);
     }
 
@@ -80,15 +63,7 @@ impl World {
         for frame in frames {
             self.input.extend_from_slice(format!("{}\n\n\0", frame.replace(' ', "\n")).as_bytes());
         }
-        let (mut commands, mut answers) = (Vec::new(), BytesMut::new());
-        self.adapter.input(NOW.mono, &mut self.input, &mut commands);
-        let rests = (0..1_000).any(|_| {
-            let (busy, mut out) = (self.work(&mut commands), Output::new());
-            self.adapter.output(&mut out, &mut commands);
-            answers.put(out);
-            !busy && commands.is_empty()
-        });
-        assert!(rests);
+        let mut answers = self.broker.exchange(&mut self.adapter, &mut self.input);
         let shown = |frame: Frame| match frame.header("receipt-id").or_else(|| frame.header("n")) {
             Some(name) => format!("{} {name}", frame.command),
             None => frame.command.clone(),
@@ -96,24 +71,6 @@ impl World {
         std::iter::from_fn(|| Decoder::default().decode(&mut answers, Version::ALL[2], 1 << 20).unwrap())
             .map(shown)
             .collect()
-    }
-
-    /// One turn of the engine; whether something happened.
-    fn work(&mut self, commands: &mut Vec<Command>) -> bool {
-        commands.drain(..).for_each(|command| self.engine.handle(NOW, command));
-        let (mut busy, mut out) = (self.engine.run(NOW, 64), postroad_engine::Output::default());
-        self.engine.take_output(&mut out);
-        self.written = out.steps.last().map_or(self.written, |step| step.step);
-        if self.syncs && self.durable < self.written {
-            (self.durable, busy) = (self.written, true);
-            self.engine.became_durable(self.durable);
-        }
-        self.held.extend(out.effects);
-        while let Some((_, effect)) = self.held.pop_front_if(|(after, _)| *after <= self.durable) {
-            self.adapter.effect(effect, commands);
-            busy = true;
-        }
-        busy
     }
 }
 
@@ -130,9 +87,9 @@ fn receipts_of_a_send_a_commit_and_a_disconnect_wait_for_the_disk() {
     ] {
         let mut world = World::new();
         world.say(&["SEND destination:q persistent:true"]);
-        world.syncs = false;
+        world.broker.syncs = false;
         assert!(world.say(frames).is_empty(), "{frames:?}");
-        world.syncs = true;
+        world.broker.syncs = true;
         assert_eq!(world.say(&[]), ["RECEIPT r"]);
     }
 }
@@ -143,11 +100,11 @@ fn an_acknowledgement_holds_up_the_next_receipt_and_not_the_next_message() {
     world.say(&["SEND destination:q persistent:true"; 12]);
     world.say(&["SUBSCRIBE id:1 destination:q ack:client-individual activemq.prefetchSize:1"]);
     for tag in 0..10 {
-        world.syncs = tag < 8;
+        world.broker.syncs = tag < 8;
         assert_eq!(world.say(&[&format!("ACK id:ack:2:{tag}")]), ["MESSAGE"], "behind {tag}");
     }
     assert!(world.say(&["BEGIN transaction:t receipt:r"]).is_empty());
-    world.syncs = true;
+    world.broker.syncs = true;
     assert_eq!(world.say(&[]), ["RECEIPT r"]);
 }
 

@@ -119,7 +119,7 @@ fn history(seed: u64, bug: Bug) -> bool {
     world.turn();
     clients.publish_again(&mut world);
     world.turn();
-    world.auto_sync = false;
+    world.broker.syncs = false;
     for _ in 0..400 {
         match random.below(100) {
             0..3 => {
@@ -139,7 +139,7 @@ fn history(seed: u64, bug: Bug) -> bool {
             _ => world.turn(),
         }
     }
-    world.auto_sync = true;
+    world.broker.syncs = true;
     clients.publish_again(&mut world);
     clients.subscribe_again(&mut world);
     for _ in 0..400 {

@@ -59,7 +59,7 @@ fn a_run_of_publications_reaches_many_sessions_once_through_a_crash_at_any_step(
         }
         let press = world.connect(connect("press"));
         assert!(!world.is_present(press));
-        world.auto_sync = false;
+        world.broker.syncs = false;
         let topics = ["a/1", "a/1", "a/1", "a/2", "a/1", "a/1", "a/2", "a/2"];
         for (id, topic) in (1..).zip(topics) {
             world.send(
@@ -70,7 +70,7 @@ fn a_run_of_publications_reaches_many_sessions_once_through_a_crash_at_any_step(
         world.turn();
         world.sync(kept);
         let confirmed = world.received(press).len();
-        world.auto_sync = true;
+        world.broker.syncs = true;
         world.crash();
         for name in &names {
             let hall = world.connect(connect(name));

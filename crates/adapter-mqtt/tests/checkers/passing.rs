@@ -79,7 +79,7 @@ fn each_client_gets_all_in_order_and_in_its_own_form() {
             "both ways were taken: {} of {unanswered}",
             world.passed
         );
-        assert_eq!(world.engine.message_bytes(), 0);
+        assert_eq!(world.broker.engine.message_bytes(), 0);
     }
 }
 

@@ -67,7 +67,7 @@ impl History {
     }
 
     fn do_what_is_due(&mut self) {
-        let now = self.world.now;
+        let now = self.world.broker.now;
         let away = self.sessions.get_mut(PRESS).filter(|press| press.conn.is_none());
         if away.and_then(|press| press.will.take_if(|(_, due)| *due <= now)).is_some() {
             self.publish_will();
@@ -79,7 +79,7 @@ impl History {
     fn connect(&mut self, client: &'static str) -> Result<(), String> {
         let (clean, expiry, delay) =
             (self.random.one_in(4), self.random.pick(&[0, 4, 60]), self.random.pick(&[0, 5]));
-        self.sessions.entry(client).and_modify(|session| session.lose(self.world.now));
+        self.sessions.entry(client).and_modify(|session| session.lose(self.world.broker.now));
         self.do_what_is_due();
         let mut found = self.sessions.remove(client);
         if found
@@ -122,8 +122,9 @@ impl History {
     fn crash(&mut self) {
         self.world.crash();
         for session in self.sessions.values_mut() {
-            session.lose(self.world.now);
-            session.will = session.will.map(|(delay, _)| (delay, self.world.now + delay.max(GRACE_MS)));
+            session.lose(self.world.broker.now);
+            session.will =
+                session.will.map(|(delay, _)| (delay, self.world.broker.now + delay.max(GRACE_MS)));
             session.saw_crash = true;
         }
     }
@@ -137,12 +138,12 @@ impl History {
         match self.random.below(12) {
             0 => {
                 self.world.cut(conn);
-                session.lose(self.world.now);
+                session.lose(self.world.broker.now);
             }
             1 => {
                 self.world.send(conn, &Packet::Disconnect(Disconnect::default()));
                 session.will = None;
-                session.lose(self.world.now);
+                session.lose(self.world.broker.now);
             }
             2..6 if client != PRESS => {
                 self.world.send(conn, &subscribe(filter.0, qos));
@@ -209,7 +210,7 @@ fn history(seed: u64, bug: Bug) -> Result<(), String> {
         let at = |error| format!("seed {seed}, step {step}: {error}");
         match history.random.below(40) {
             0 => history.crash(),
-            1..6 => history.world.now += history.random.pick(&[1_000, 2_000]),
+            1..6 => history.world.broker.now += history.random.pick(&[1_000, 2_000]),
             6..13 => history.connect(client).map_err(at)?,
             _ => history.act(client, step),
         }

@@ -2,17 +2,13 @@
 //! crash takes away the others.
 
 use crate::bugs::Bug;
-use bytes::{Buf, Bytes, BytesMut};
-use postroad_adapter_mqtt::ProtocolAdapter;
-use postroad_adapter_mqtt::{Adapter, AdapterConfig, Login};
-use postroad_engine::{
-    Command, ConnId, Effect, Engine, Loaded, Now, Output as Steps, Step, StepBytes, Wanted,
-};
+use bytes::BytesMut;
+use postroad_adapter_fixture::{Broker, write};
+use postroad_adapter_mqtt::{Adapter, AdapterConfig, Login, ProtocolAdapter};
+use postroad_engine::{Command, ConnId, Effect};
 use postroad_model::settings::BrokerSettings;
 use postroad_mqtt::{Connect, Filter, Packet, Properties, Publish, QoS, Subscribe, Version, decode};
-use postroad_record::FramePlace;
-use postroad_wire::Output;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// A client's end of a connection.
@@ -23,21 +19,12 @@ pub struct End {
     to_client: BytesMut,
 }
 
-/// A broker with its disk.
+/// A broker with its clients.
 pub struct World {
-    pub engine: Engine,
-    settings: BrokerSettings,
+    pub broker: Broker,
     pub config: AdapterConfig,
-    synced: Vec<Vec<u8>>,
-    unsynced: VecDeque<StepBytes>,
-    durable: Step,
-    held: VecDeque<(Step, Effect)>,
     ends: BTreeMap<ConnId, End>,
     last_conn: u64,
-    pub now: u64,
-    starts: u8,
-    /// Everything is on disk at once.
-    pub auto_sync: bool,
     /// Messages to clients have two packet ids, so that each is soon used again.
     pub has_few_ids: bool,
     /// Deliveries that have passed the queues of their sessions.
@@ -49,53 +36,31 @@ pub struct World {
 
 impl World {
     pub fn new(bug: Bug) -> Self {
-        let settings = BrokerSettings::default();
         let mut world = Self {
-            engine: Engine::new(settings.clone(), [1; 16]),
-            settings,
+            broker: Broker::new(BrokerSettings::default()),
             config: AdapterConfig::default(),
-            synced: Vec::new(),
-            unsynced: VecDeque::new(),
-            durable: Step(0),
-            held: VecDeque::new(),
             ends: BTreeMap::new(),
             last_conn: 0,
-            now: 1_000,
-            starts: 0,
-            auto_sync: true,
             has_few_ids: false,
             passed: 0,
             unread: None,
             bug,
         };
-        world.start();
+        world.turn();
         world
-    }
-
-    fn start(&mut self) {
-        self.starts += 1;
-        self.engine = Engine::new(self.settings.clone(), [self.starts; 16]);
-        for (at, step) in self.synced.iter().enumerate() {
-            self.engine.replay(step, frame(at)).unwrap();
-        }
-        self.engine.recovered(false);
-        self.engine.bootstrap(self.now);
-        self.turn();
     }
 
     /// Ends the broker and all connections, without what is not on disk, and starts it again.
     pub fn crash(&mut self) {
-        self.unsynced.clear();
-        self.held.clear();
         self.ends.clear();
-        self.durable = Step(0);
-        self.start();
+        self.broker.restart();
+        self.turn();
     }
 
     pub fn connect(&mut self, connect: Connect) -> ConnId {
         self.last_conn += 1;
         let conn = ConnId(self.last_conn);
-        let adapter = Adapter::new(conn, Arc::new(self.config.clone()), "test".into(), self.now);
+        let adapter = Adapter::new(conn, Arc::new(self.config.clone()), "test".into(), self.broker.now);
         let version = connect.version;
         let end = End { adapter, version, to_broker: BytesMut::new(), to_client: BytesMut::new() };
         self.ends.insert(conn, end);
@@ -155,12 +120,9 @@ impl World {
         self.ends.get(&conn).is_none_or(|end| end.adapter.is_closed())
     }
 
-    pub fn handle(&mut self, commands: Vec<Command>) {
-        let now = Now { wall: self.now, mono: self.now };
-        for mut command in commands {
-            self.bug.on_command(&mut command);
-            self.engine.handle(now, command);
-        }
+    pub fn handle(&mut self, mut commands: Vec<Command>) {
+        commands.iter_mut().for_each(|command| self.bug.on_command(command));
+        self.broker.handle(commands);
     }
 
     /// The broker reads, works and writes until nothing is left to do.
@@ -168,16 +130,16 @@ impl World {
         for _ in 0..1_000 {
             let mut commands = Vec::new();
             for end in self.ends.values_mut() {
-                end.adapter.input(self.now, &mut end.to_broker, &mut commands);
+                end.adapter.input(self.broker.now, &mut end.to_broker, &mut commands);
                 if end.adapter.poll_login().is_some() {
                     end.adapter.login_result(&Login::Accepted { brokers: Arc::default() }, &mut commands);
-                    end.adapter.input(self.now, &mut end.to_broker, &mut commands);
+                    end.adapter.input(self.broker.now, &mut end.to_broker, &mut commands);
                 }
             }
             let is_idle = commands.is_empty();
             self.handle(commands);
-            let more = self.engine.run(Now { wall: self.now, mono: self.now }, 64);
-            let moved = self.collect();
+            let more = self.broker.work();
+            let moved = self.perform();
             if is_idle && !more && !moved {
                 return;
             }
@@ -185,54 +147,20 @@ impl World {
         panic!("the broker never comes to rest");
     }
 
-    /// Steps and effects of the engine; whether there were effects to perform.
-    fn collect(&mut self) -> bool {
-        let mut out = Steps::default();
-        self.engine.take_output(&mut out);
-        for step in out.steps {
-            self.engine.placed(step.step, frame(self.synced.len() + self.unsynced.len()));
-            self.unsynced.push_back(step);
-        }
-        self.held.extend(out.effects);
-        if self.auto_sync {
-            self.write(usize::MAX);
-        }
-        self.perform()
-    }
-
     /// Brings some steps to the disk.
     pub fn sync(&mut self, steps: usize) {
-        self.write(steps);
+        self.broker.sync(steps);
         self.perform();
         self.turn();
     }
 
-    fn write(&mut self, steps: usize) {
-        for _ in 0..steps.min(self.unsynced.len()) {
-            let step = self.unsynced.pop_front().unwrap();
-            self.durable = step.step;
-            self.synced.push(step.payload);
-        }
-        self.engine.became_durable(self.durable);
-    }
-
+    /// Performs the effects that are ready; whether there were any.
     fn perform(&mut self) -> bool {
-        let (mut waiting, mut late, mut commands) = (VecDeque::new(), BTreeSet::new(), Vec::new());
-        let mut moved = false;
-        for (after, mut effect) in std::mem::take(&mut self.held) {
-            let conn = effect.conn();
-            if (after > self.durable && !self.bug.is_early(&effect))
-                || conn.is_some_and(|conn| late.contains(&conn))
-            {
-                late.extend(conn);
-                waiting.push_back((after, effect));
-                continue;
-            }
-            moved = true;
-            if let Effect::Load { wanted } = effect {
-                let loaded = wanted.into_iter().map(|wanted| self.read(wanted)).collect();
-                commands.push(Command::Loaded { loaded });
-            } else if let Some(end) = conn.and_then(|conn| self.ends.get_mut(&conn)) {
+        let effects = self.broker.take_effects(|effect| self.bug.is_early(effect));
+        let mut moved = !effects.is_empty();
+        let mut commands = Vec::new();
+        for mut effect in effects {
+            if let Some(end) = effect.conn().and_then(|conn| self.ends.get_mut(&conn)) {
                 if let Effect::Publications { run, .. } = &effect {
                     self.passed += run.messages().len();
                 }
@@ -245,31 +173,14 @@ impl World {
                 }
             }
         }
-        self.held = waiting;
         for (_, end) in self.ends.iter_mut().filter(|(conn, _)| self.unread != Some(**conn)) {
-            let mut output = Output::new();
-            end.adapter.output(&mut output, &mut commands);
-            while !output.is_empty() {
-                end.to_client.extend_from_slice(&output.copy_to_bytes(output.remaining()));
-                // The written output makes room for more.
-                end.adapter.output(&mut output, &mut commands);
-            }
+            // The written output makes room for more.
+            while write(&mut end.adapter, &mut end.to_client, &mut commands) > 0 {}
         }
         moved |= !commands.is_empty();
         self.handle(commands);
         moved
     }
-
-    fn read(&self, wanted: Wanted) -> Loaded {
-        let step = usize::try_from(wanted.place.frame.segment).unwrap();
-        let bytes = &self.synced[step][wanted.place.at as usize..][..wanted.length as usize];
-        Loaded { body: wanted.body, bytes: Ok(Bytes::copy_from_slice(bytes)) }
-    }
-}
-
-/// Each step lies in a segment of its own.
-fn frame(at: usize) -> FramePlace {
-    FramePlace { segment: at as u64, offset: 0, length: 0 }
 }
 
 /// A client that comes back to its session.

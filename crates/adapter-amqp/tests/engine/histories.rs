@@ -1,17 +1,13 @@
 //! Random histories of clients that keep the protocol: small windows, drains, links that come and go, lost sockets. A
 //! naive model says what must be left on the queues in the end.
 
-#![allow(clippy::unwrap_used)]
-
-mod support;
-
+use crate::support::*;
 use postroad_amqp::{Config, LinkId};
 use postroad_amqp_codec::state::DeliveryState;
 use postroad_model::dialect::Dialect;
 use postroad_model::settings::{QueueSettings, RedeliverySettings};
 use proptest::prelude::*;
 use std::collections::BTreeSet;
-use support::*;
 
 #[derive(Clone, Debug)]
 enum Step {

@@ -1,9 +1,6 @@
 //! Connections, links and subscriptions through the adapter and the engine.
 
-#![allow(clippy::unwrap_used)]
-
-mod support;
-
+use crate::support::*;
 use postroad_adapter_amqp::Adapter;
 use postroad_adapter_amqp::ProtocolAdapter;
 use postroad_amqp::{Config, InitiateSasl};
@@ -16,7 +13,6 @@ use postroad_engine::{Command, ConnId};
 use postroad_model::settings::{ChannelSettings, NamedObjectSettings, Start};
 use postroad_testkit::proves;
 use std::sync::Arc;
-use support::*;
 
 /// A durable subscription as JMS asks for it.
 fn durable(name: &str, address: &str) -> Attach {

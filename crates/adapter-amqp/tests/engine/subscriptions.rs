@@ -1,15 +1,11 @@
 //! What durable subscriptions become when links, sessions and connections end at an unusual time.
 
-#![allow(clippy::unwrap_used)]
-
-mod support;
-
+use crate::support::*;
 use postroad_amqp_codec::Fields;
 use postroad_amqp_codec::state::DeliveryState;
 use postroad_amqp_codec::terminus::{Source, TerminusExpiryPolicy};
 use postroad_model::settings::ChannelSettings;
 use postroad_testkit::proves;
-use support::*;
 
 #[test]
 fn a_subscription_expires_also_when_an_attach_to_it_was_refused() {

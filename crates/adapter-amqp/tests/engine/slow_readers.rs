@@ -1,15 +1,11 @@
 //! Clients that do not read what they asked for: what waits for them is bounded, and nothing is lost by it.
 
-#![allow(clippy::unwrap_used)]
-
-mod support;
-
+use crate::support::*;
 use postroad_adapter_amqp::ProtocolAdapter;
 use postroad_amqp::{Config, LinkId};
 use postroad_amqp_codec::frame::write_frame;
 use postroad_amqp_codec::performative::{Attach, Begin, End, Open, SenderSettleMode};
 use postroad_amqp_codec::terminus::{Source, distribution_mode};
-use support::*;
 
 const SIZE: usize = 100_000;
 const COUNT: usize = 60;

@@ -1,9 +1,6 @@
 //! What a peer writes by hand: everything at once, and anything at all.
 
-#![allow(clippy::unwrap_used)]
-
-mod support;
-
+use crate::support::*;
 use bytes::BytesMut;
 use postroad_adapter_amqp::ProtocolAdapter;
 use postroad_amqp_codec::frame::write_frame;
@@ -15,7 +12,6 @@ use postroad_amqp_codec::state::{DeliveryState, Outcome};
 use postroad_amqp_codec::terminus::{Source, Target, TerminusExpiryPolicy};
 use postroad_amqp_codec::{Encode, Symbol, Value};
 use proptest::prelude::*;
-use support::*;
 
 const HEADER: &[u8] = b"AMQP\0\x01\0\0";
 

@@ -1,11 +1,10 @@
 //! A broker in memory and its clients: adapters, the real engine, and AMQP peers, joined by pipes. What a client sees is
 //! kept as lines of text, so that a test's expectations can be read.
 
-#![allow(dead_code, missing_docs, unreachable_pub, clippy::unwrap_used)]
-
 use bytes::{Buf, Bytes, BytesMut};
 use postroad_adapter_amqp::ProtocolAdapter;
 use postroad_adapter_amqp::{Adapter, AdapterConfig, Login};
+use postroad_adapter_fixture::{Broker, write};
 use postroad_amqp::{
     Config, Connection, Delivery, Event, InitiateSasl, LinkId, Output, SessionId, SessionOptions,
 };
@@ -18,7 +17,7 @@ use postroad_amqp_codec::terminus::{
 };
 use postroad_amqp_codec::{AmqpError, Decode, Encode, Fields, Map, Reader, Symbol, Value};
 use postroad_engine::admin::{Request, Response};
-use postroad_engine::{Command, ConnId, Effect, Engine, Now, Output as EngineOutput};
+use postroad_engine::{Command, ConnId, Effect};
 use postroad_model::dialect::{Dialect, Names};
 use postroad_model::refusal::Refusal;
 use postroad_model::settings::{BrokerSettings, ChannelSettings, QueueSettings};
@@ -28,7 +27,7 @@ use std::sync::Arc;
 
 /// A broker with its clients.
 pub struct World {
-    pub engine: Engine,
+    pub broker: Broker,
     pub clients: Vec<Client>,
     /// Connections to neighbour brokers.
     pub wires: Vec<Wire>,
@@ -39,10 +38,8 @@ pub struct World {
     /// Answers to operators.
     pub replies: Vec<Result<Response, Refusal>>,
     config: Arc<AdapterConfig>,
-    now: u64,
     /// Effects wait, as if their records were not durable yet.
     hold: bool,
-    waiting: Vec<Effect>,
 }
 
 /// An end of a connection between two brokers.
@@ -97,20 +94,18 @@ pub fn world_named(name: &str) -> World {
         auto_create_queues: vec![String::from("auto.*")],
         ..BrokerSettings::default()
     };
+    let broker = Broker::new(settings);
+    let compatibility = broker.engine.compatibility();
     let mut world = World {
-        engine: Engine::new(settings, [name.as_bytes()[0]; 16]),
+        broker,
         clients: Vec::new(),
         wires: Vec::new(),
         dials: Vec::new(),
         heard: Vec::new(),
         replies: Vec::new(),
-        config: Arc::new(AdapterConfig { broker: name.into(), ..AdapterConfig::default() }),
-        now: 1_000,
+        config: Arc::new(AdapterConfig { broker: name.into(), compatibility, ..AdapterConfig::default() }),
         hold: false,
-        waiting: Vec::new(),
     };
-    world.engine.recovered(false);
-    world.engine.bootstrap(0);
     world.queue("orders", QueueSettings::default());
     world.queue("tiny", QueueSettings { capacity: 1, ..QueueSettings::default() });
     world.channel("prices", ChannelSettings::default());
@@ -147,21 +142,16 @@ impl World {
         self.run();
     }
 
-    pub fn now(&self) -> Now {
-        Now { wall: self.now, mono: self.now }
-    }
-
     pub fn command(&mut self, command: Command) {
-        let now = self.now();
-        self.engine.handle(now, command);
+        self.broker.handle([command]);
     }
 
     /// A client whose connection waits to be carried.
     pub fn client(&mut self, config: Config, sasl: InitiateSasl) -> usize {
         let conn = ConnId(self.clients.len() as u64 + 1);
         self.clients.push(Client {
-            amqp: Connection::initiate(config, sasl, self.now),
-            adapter: Adapter::new(conn, Arc::clone(&self.config), String::from("test"), self.now),
+            amqp: Connection::initiate(config, sasl, self.broker.now),
+            adapter: Adapter::new(conn, Arc::clone(&self.config), String::from("test"), self.broker.now),
             session: None,
             to_adapter: BytesMut::new(),
             to_client: BytesMut::new(),
@@ -233,22 +223,16 @@ impl World {
         let mut moved = self.read_wires();
         for no in 0..self.clients.len() {
             let mut commands = Vec::new();
-            let now = self.now;
+            let now = self.broker.now;
             let client = &mut self.clients[no];
             moved |= client.carry_to_adapter(now, &mut commands);
             moved |= !commands.is_empty();
-            commands.into_iter().for_each(|command| self.command(command));
+            self.broker.handle(commands);
         }
-        let now = self.now();
-        while self.engine.run(now, 100) {}
-        let mut out = EngineOutput::default();
-        self.engine.take_output(&mut out);
-        if let Some(last) = out.steps.last() {
-            self.engine.became_durable(last.step);
+        while self.broker.work() {
             moved = true;
         }
-        self.waiting.extend(out.effects.into_iter().map(|(_, effect)| effect));
-        let due = if self.hold { Vec::new() } else { std::mem::take(&mut self.waiting) };
+        let due = if self.hold { Vec::new() } else { self.broker.take_effects(|_| false) };
         moved |= !due.is_empty();
         let mut commands = Vec::new();
         for effect in due {
@@ -260,25 +244,22 @@ impl World {
                 _ => {}
             }
         }
-        commands.into_iter().for_each(|command| self.command(command));
+        self.broker.handle(commands);
         let mut commands = Vec::new();
         for wire in self.wires.iter_mut().filter(|wire| !wire.is_slow || wire.output.is_empty()) {
-            let mut output = Output::new();
-            wire.adapter.output(&mut output, &mut commands);
-            moved |= output.has_remaining();
-            wire.output.extend_from_slice(&output.copy_to_bytes(output.remaining()));
+            moved |= write(&mut wire.adapter, &mut wire.output, &mut commands) > 0;
         }
         for client in &mut self.clients {
-            moved |= client.carry_to_client(now.mono, &mut commands);
+            moved |= client.carry_to_client(self.broker.now, &mut commands);
         }
         moved |= !commands.is_empty();
-        commands.into_iter().for_each(|command| self.command(command));
+        self.broker.handle(commands);
         moved
     }
 
     /// Takes what came from neighbours.
     fn read_wires(&mut self) -> bool {
-        let (now, mut commands, mut moved) = (self.now, Vec::new(), false);
+        let (now, mut commands, mut moved) = (self.broker.now, Vec::new(), false);
         for wire in self.wires.iter_mut().filter(|wire| !wire.input.is_empty()) {
             let before = wire.input.len();
             wire.adapter.input(now, &mut wire.input, &mut commands);
@@ -298,7 +279,7 @@ impl World {
             _ => None,
         });
         self.heard.extend(heard);
-        commands.into_iter().for_each(|command| self.command(command));
+        self.broker.handle(commands);
         moved
     }
 
@@ -314,18 +295,18 @@ impl World {
         self.clients[no].cut = true;
         self.clients[no].adapter.lost(&mut commands);
         self.clients[no].adapter.lost(&mut commands);
-        commands.into_iter().for_each(|command| self.command(command));
+        self.broker.handle(commands);
         self.run();
     }
 
     /// Lets time pass for the adapters.
     pub fn wait(&mut self, ms: u64) {
-        self.now += ms;
+        self.broker.now += ms;
         let mut commands = Vec::new();
-        let now = self.now;
+        let now = self.broker.now;
         self.clients.iter_mut().for_each(|client| client.adapter.deadline(now, &mut commands));
         self.wires.iter_mut().for_each(|wire| wire.adapter.deadline(now, &mut commands));
-        commands.into_iter().for_each(|command| self.command(command));
+        self.broker.handle(commands);
         self.run();
     }
 

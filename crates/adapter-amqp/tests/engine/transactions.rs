@@ -1,9 +1,6 @@
 //! Transactions as AMQP clients ask for them: coordinator, `declare`, `discharge`, transactional states (part 4).
 
-#![allow(clippy::unwrap_used)]
-
-mod support;
-
+use crate::support::{World, send_with, text, world};
 use bytes::Bytes;
 use postroad_amqp::{Delivery, LinkId};
 use postroad_amqp_codec::message::{Body, Message};
@@ -13,7 +10,6 @@ use postroad_amqp_codec::terminus::{Coordinator, Source, Target, TargetKind, out
 use postroad_amqp_codec::transaction::{Declare, Discharge, capability};
 use postroad_amqp_codec::{Decode, Encode, Reader, Value};
 use postroad_testkit::proves;
-use support::{World, send_with, text, world};
 
 /// Attaches to the coordinator.
 fn coordinator(world: &mut World, client: usize) -> LinkId {

@@ -1,16 +1,12 @@
 //! Messages that come in pieces: what is refused early, what is kept of them, and the credit that they cost.
 
-#![allow(clippy::unwrap_used)]
-
-mod support;
-
+use crate::support::*;
 use bytes::Bytes;
 use postroad_adapter_amqp::Staging;
 use postroad_amqp::{Delivery, LinkId};
 use postroad_amqp_codec::performative::DeliveryTag;
 use postroad_model::settings::QueueSettings;
 use std::sync::Arc;
-use support::*;
 
 fn head(settled: bool) -> Delivery {
     Delivery { tag: DeliveryTag::from_number(1), more: true, settled, ..Delivery::default() }

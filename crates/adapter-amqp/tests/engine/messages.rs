@@ -1,9 +1,6 @@
 //! Publishing and receiving through the adapter and the engine.
 
-#![allow(clippy::unwrap_used)]
-
-mod support;
-
+use crate::support::*;
 use bytes::Bytes;
 use postroad_amqp::{Config, Delivery};
 use postroad_amqp_codec::performative::{DeliveryTag, SenderSettleMode};
@@ -12,7 +9,6 @@ use postroad_amqp_codec::terminus::{Source, Target, distribution_mode};
 use postroad_amqp_codec::{AmqpError, Fields, Map, Symbol, Value};
 use postroad_model::settings::{QueueSettings, RedeliverySettings};
 use postroad_testkit::proves;
-use support::*;
 
 #[test]
 fn a_queue_carries_messages_and_settles_both_ends() {

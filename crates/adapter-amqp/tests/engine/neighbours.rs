@@ -1,9 +1,6 @@
 //! Links between brokers: two engines, each behind adapters of its own, joined by pipes.
 
-#![allow(clippy::unwrap_used)]
-
-mod support;
-
+use crate::support::*;
 use bytes::{Buf, Bytes, BytesMut};
 use postroad_adapter_amqp::ProtocolAdapter;
 use postroad_adapter_amqp::{Adapter, Dialled};
@@ -20,7 +17,6 @@ use postroad_model::refusal::Code;
 use postroad_model::settings::{BrokerSettings, QueueSettings};
 use postroad_model::transit::Hello;
 use postroad_testkit::proves;
-use support::*;
 
 const A: usize = 0;
 const B: usize = 1;
@@ -92,7 +88,7 @@ impl Pair {
         );
         let dialled = Dialled { call, hello: *hello, settings, host: "other".into(), login };
         let [caller, called] =
-            [at, 1 - at].map(|at| (self.brokers[at].config(), self.brokers[at].now().mono));
+            [at, 1 - at].map(|at| (self.brokers[at].config(), self.brokers[at].broker.now));
         let caller = Adapter::call(conn, caller.0, dialled, "other:5672".into(), caller.1);
         let called = Adapter::new(conn, called.0, "caller:4711".into(), called.1);
         for (at, adapter) in [(at, caller), (1 - at, called)] {
@@ -295,7 +291,7 @@ fn a_large_message_crosses_in_pieces_and_one_that_is_too_large_is_a_dead_letter_
     let mut pair = Pair::new();
     let settings =
         BrokerSettings { name: "B".into(), max_message_size: 3_100_000, ..BrokerSettings::default() };
-    pair.brokers[B].engine.configure(settings);
+    pair.brokers[B].broker.engine.configure(settings);
     let mut pair = pair.link();
     pair.piece = 10_007;
     let sized = |len: usize| text(&"x".repeat(len));
