@@ -97,6 +97,12 @@ impl Rosters {
         self.names.get(name) == Some(&Named::Present)
     }
 
+    /// Whether another broker has the same name as this one, as after a replacement.
+    pub(crate) fn has_namesake(&self, broker: BrokerId) -> bool {
+        let Some(roster) = self.all.get(&broker) else { return false };
+        self.all.iter().any(|(id, other)| *id != broker && other.name == roster.name)
+    }
+
     /// Whether only retired brokers had this name.
     pub(crate) fn is_retired(&self, name: &str) -> bool {
         self.names.get(name) == Some(&Named::Retired)

@@ -171,7 +171,9 @@ pub(crate) fn announce_link(storage: &mut Storage, link: &Arc<str>, peer: Broker
     } else {
         network.attach(peer);
         trail::note_connected(&mut storage.state, peer);
-        // Before any message: a neighbour that was set up anew must know for which brokers they may wait.
+    }
+    // Before any message: a neighbour that was set up anew must know for which brokers they may wait.
+    if !is_leaf || storage.state.links.rosters.has_namesake(peer) {
         hearsay::tell_rosters(storage, Some(peer));
     }
     storage.work.schedule(Task::Talk);

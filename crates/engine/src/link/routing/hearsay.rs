@@ -78,15 +78,17 @@ pub(crate) fn say(storage: &mut Storage, conn: ConnId, word: &Word) {
     explain::tell(storage, conn, &Control::Keeping { text: word.text() });
 }
 
-/// Tells each neighbour, or only a `new` one, the rosters of absent brokers that it was not told yet.
+/// Tells each neighbour, or only a `new` one, the rosters of absent brokers that it was not told yet. A leaf keeps no publications for
+/// others, so it gets only those with its own name: they tell it that it replaces a broker (`topic::heir`).
 pub(super) fn tell_rosters(storage: &mut Storage, new: Option<BrokerId>) {
     let (own, links) = (BrokerId(storage.state.broker_id), &mut storage.state.links);
     if links.is_leaf() {
         return;
     }
     let connected = || links.table.values().filter(|link| link.conn.is_some());
-    let is_told = |link: &&Link| !link.leads_to_leaf() && (new.is_none() || link.peer() == new);
-    let conns: BTreeSet<ConnId> = connected().filter(is_told).filter_map(|link| link.conn).collect();
+    let to_tell = || connected().filter(|link| new.is_none() || link.peer() == new);
+    let conns: BTreeSet<ConnId> =
+        to_tell().filter(|link| !link.leads_to_leaf()).filter_map(|link| link.conn).collect();
     let neighbours: BTreeSet<BrokerId> = connected().filter_map(Link::peer).collect();
     let names: BTreeSet<(&str, BrokerId)> =
         connected().filter_map(|link| link.neighbour_name().zip(link.peer())).collect();
@@ -101,15 +103,24 @@ pub(super) fn tell_rosters(storage: &mut Storage, new: Option<BrokerId>) {
         .filter(|(id, roster)| !is_there(**id) || is_replaced(**id, &roster.name))
         .map(|(id, _)| *id)
         .collect();
+    let mut by_name = BTreeMap::<&str, Vec<BrokerId>>::new();
+    for id in &absent {
+        by_name.entry(&links.rosters.all[id].name).or_default().push(*id);
+    }
+    let predecessors: BTreeMap<ConnId, Vec<BrokerId>> = to_tell()
+        .filter(|link| link.leads_to_leaf())
+        .filter_map(|link| Some((link.conn?, by_name.get(link.neighbour_name()?)?.clone())))
+        .collect();
     links.hearsay.told.retain(|id, told| {
         if new.is_none() {
-            told.retain(|conn, _| conns.contains(conn));
+            told.retain(|conn, _| conns.contains(conn) || predecessors.contains_key(conn));
         }
         absent.binary_search(id).is_ok()
     });
-    for conn in conns {
+    let for_leaves = predecessors.iter().map(|(conn, brokers)| (*conn, brokers));
+    for (conn, brokers) in conns.into_iter().map(|conn| (conn, &absent)).chain(for_leaves) {
         let mut bytes = 0;
-        for &broker in &absent {
+        for &broker in brokers {
             while bytes < PER_TICK
                 && let Some(piece) = next_piece(storage, conn, broker)
             {
