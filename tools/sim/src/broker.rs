@@ -19,7 +19,7 @@ use postroad_journal::{Batch, BatchWriter, Error, Keeper, Lsn, MemDisk, Options,
 use postroad_model::refusal::Refusal;
 use postroad_model::settings::BrokerSettings;
 use postroad_record::Record;
-use sabotage::{sabotage_command, sabotage_step};
+use sabotage::{sabotage_command, sabotage_effects, sabotage_start, sabotage_step};
 use std::collections::VecDeque;
 use std::sync::Arc;
 
@@ -154,7 +154,7 @@ impl Broker {
             keeper,
             reader,
             loads: VecDeque::new(),
-            inbox: VecDeque::new(),
+            inbox: sabotage_start(sabotage).into_iter().collect(),
             batches: VecDeque::new(),
             written: None,
             synced: Lsn(0),
@@ -280,8 +280,10 @@ impl Broker {
             return;
         }
         self.dials.extend(self.engine.take_dials());
-        let ready = &mut self.ready;
-        self.engine.send_ready(|conn, (), effects| ready.push((conn, effects)));
+        self.engine.send_ready(|conn, (), mut effects| {
+            sabotage_effects(self.sabotage, &mut effects);
+            self.ready.push((conn, effects));
+        });
         while let Some(reply) = self.engine.take_reply() {
             self.answers.push(reply.result);
         }

@@ -45,6 +45,14 @@ pub struct Wanted {
     pub no_local: bool,
 }
 
+impl Wanted {
+    /// A receiver without selector or options.
+    #[must_use]
+    pub const fn at(place: Place) -> Self {
+        Self { place, colour: None, presettled: false, second: false, from_oldest: false, no_local: false }
+    }
+}
+
 /// A link on which the client sends.
 #[derive(Debug)]
 pub struct Sender {
@@ -72,6 +80,8 @@ pub struct Held {
 pub struct Receiver {
     /// The link.
     pub link: LinkId,
+    /// A number that no other link of this connection has had.
+    pub serial: u64,
     /// How it was attached.
     pub wanted: Wanted,
     /// The broker has taken it.
@@ -511,6 +521,7 @@ impl Client {
         if let Ok(link) = self.amqp.attach(session, attach) {
             self.receivers.push(Receiver {
                 link,
+                serial: self.next_name,
                 wanted,
                 attached: false,
                 since: None,

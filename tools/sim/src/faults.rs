@@ -2,8 +2,9 @@
 //! that flip, a disk that is full.
 
 use crate::check::Violation;
+use crate::random::Random;
 use crate::world::World;
-use postroad_journal::{Disk, MemFault};
+use postroad_journal::{Disk, MemDisk, MemFault};
 
 /// Something goes wrong now, or soon.
 ///
@@ -50,6 +51,11 @@ pub fn strike(world: &mut World) -> Result<(), Violation> {
             Ok(())
         }
     }
+}
+
+/// What is left of a disk after its process has died, with loss of power or without.
+pub(crate) fn after_death(disk: &MemDisk, random: &mut Random) -> MemDisk {
+    if random.one_in(4) { disk.kill() } else { disk.crash(random.bits()) }
 }
 
 /// The disk is full from here on, or no longer.

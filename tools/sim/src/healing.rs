@@ -2,10 +2,11 @@
 //! delivered now, and a fresh message must reach what the joins lead to.
 
 use crate::broker::Input;
-use crate::check::{Violation, held, reach, recovery, shared};
+use crate::check::{Violation, held, policies, reach, recovery, shared};
 use crate::client::{Place, Wanted};
 use crate::ledger::Store;
 use crate::messages::MAX_DELAY_MS;
+use crate::profile::Feature;
 use crate::workload::settle_range;
 use crate::world::World;
 use postroad_amqp_codec::state::DeliveryState;
@@ -18,6 +19,8 @@ use postroad_record::StoreDefinition;
 
 /// Rounds after which a world that still has something to do has stopped making progress.
 const ROUNDS: u64 = 3_000;
+/// Milliseconds after which the broker retries a delayed message that expired while its dead-letter queue was full.
+const DEAD_LETTER_RETRY_MS: u64 = 30_000;
 /// Connections that one consumer may need to take everything.
 const CONNECTIONS: usize = 10;
 
@@ -32,6 +35,10 @@ pub fn heal(world: &mut World) -> Result<(), Violation> {
     world.crash()?;
     for seat in 0..world.seats.len() {
         world.lose(seat);
+    }
+    if world.profile.has(Feature::Policies) {
+        settle_down(world)?;
+        policies::check_applied(&world.ledger)?;
     }
     mend(world);
     settle_down(world)?;
@@ -55,9 +62,9 @@ pub fn heal(world: &mut World) -> Result<(), Violation> {
     world.crash()
 }
 
-/// Lifts limits, resumes joins, deletes those whose destination is gone.
+/// Deletes policies, lifts limits, resumes joins, deletes those whose destination is gone.
 fn mend(world: &mut World) {
-    let mut requests = Vec::new();
+    let mut requests = crate::policies::deletions(world);
     for store in world.ledger.stores.values() {
         let name = store.name.clone();
         requests.push(match &store.definition {
@@ -162,14 +169,7 @@ fn share(world: &mut World) -> Result<(), Violation> {
             Request::CreateObject { channel: channel.clone(), name: name.clone(), settings: shared };
         broker.push(Input::Admin(Box::new(request)));
     }
-    let wanted = Wanted {
-        place: Place::Object(channel.clone(), None, name),
-        colour: None,
-        presettled: false,
-        second: false,
-        from_oldest: false,
-        no_local: false,
-    };
+    let wanted = Wanted::at(Place::Object(channel.clone(), None, name));
     let consumers = [0, 1];
     for seat in consumers {
         world.connect(seat);
@@ -233,6 +233,11 @@ fn drain(world: &mut World) -> Result<(), Violation> {
     for (owner, place) in places {
         drain_one(world, owner.as_deref(), &place)?;
     }
+    if world.ledger.stores.values().any(|store| !store.waiting.is_empty()) {
+        world.now.wall += DEAD_LETTER_RETRY_MS;
+        world.now.mono += DEAD_LETTER_RETRY_MS;
+        settle_down(world)?;
+    }
     // What expired meanwhile has moved to queues that were emptied before.
     for _ in 0..3 {
         let left = world.ledger.stores.values().filter(|s| is_queue(s) && !s.events.is_empty());
@@ -286,14 +291,7 @@ fn drain_while_connected(world: &mut World, seat: usize, place: &Place) -> Resul
         _ => None,
     };
     let no_local = matches!(place, Place::Object(_, Some(_), name) if name.ends_with("-2"));
-    let wanted = Wanted {
-        place: place.clone(),
-        colour,
-        presettled: false,
-        second: false,
-        from_oldest: false,
-        no_local,
-    };
+    let wanted = Wanted { colour, no_local, ..Wanted::at(place.clone()) };
     if let Some((client, _)) = world.seats[seat].live.as_mut() {
         client.attach_receiver(wanted);
     }

@@ -4,10 +4,11 @@
 use crate::client::Place;
 use crate::messages::Messages;
 use crate::shadow::Item;
+use postroad_model::definition::{Definition, Noun, PolicySettings};
 use postroad_model::id::{BodyId, EventId, JobKey, JoinKey, ObjectKey, Origin, StoreKey, StoreUid};
 use postroad_model::settings::{
-    AckPolicy, ChannelSettings, JoinRole, JoinSettings, NamedObjectSettings, QueueSettings, Retention,
-    StoreType,
+    AckPolicy, ChannelSettings, JoinRole, JoinSettings, NamedObjectSettings, ObjectType, QueueSettings,
+    Retention, StoreType,
 };
 use postroad_record::{Owner, Place as Holder, Record, Removal, StoreDefinition, StoredEvent, Work};
 use std::collections::{BTreeMap, BTreeSet};
@@ -80,6 +81,8 @@ pub struct Store {
     pub attempts: BTreeMap<EventId, (u32, u32)>,
     /// Its definition was changed since it was made.
     pub altered: bool,
+    /// It is or was an exclusive queue, which ignores groups.
+    pub was_exclusive: bool,
     /// The shortest time to live that it had before, in milliseconds; 0 if it had none.
     pub former_ttl: u64,
 }
@@ -189,6 +192,12 @@ pub struct Ledger {
     pub reused: bool,
     /// Bodies of messages whose time has come in a step.
     released: (u64, BTreeSet<BodyId>),
+    /// Policies by name.
+    pub policies: BTreeMap<String, PolicySettings>,
+    /// A policy was defined at some time.
+    pub has_had_policies: bool,
+    /// A change of policies has not reached all destinations.
+    pub is_applying_policies: bool,
     /// Steps applied.
     pub steps: u64,
 }
@@ -350,6 +359,16 @@ impl Ledger {
                     std::sync::Arc::make_mut(extra).hops_left = *hops_left;
                 }
             }
+            Record::Defined { name, definition: Definition::Policy(policy), .. } => {
+                self.policies.insert(name.clone(), (**policy).clone());
+                self.has_had_policies = true;
+                self.is_applying_policies = true;
+            }
+            Record::Undefined { noun: Noun::Policy, name } => {
+                self.policies.remove(name);
+                self.is_applying_policies = true;
+            }
+            Record::PoliciesApplied => self.is_applying_policies = false,
             other => self.apply_definition(other),
         }
         Ok(())
@@ -440,6 +459,7 @@ impl Ledger {
                     store.former_ttl = ttls.min().unwrap_or(0);
                     store.definition = definition.clone();
                     store.altered = true;
+                    store.was_exclusive |= store.queue().is_some_and(|queue| queue.exclusive);
                 }
             }
             Record::StoreDeleted { store } | Record::JobStarted { work: Work::Delete { store }, .. } => {
@@ -513,6 +533,7 @@ impl Ledger {
             fates: BTreeMap::new(),
             attempts: BTreeMap::new(),
             altered: false,
+            was_exclusive: matches!(definition, StoreDefinition::Queue(queue) if queue.exclusive),
             former_ttl: 0,
         };
         self.stores.insert(key, store);
@@ -600,6 +621,16 @@ impl Ledger {
     #[must_use]
     pub fn backlog(&self, object: ObjectKey) -> Option<&Store> {
         self.stores.get(self.backlogs.get(&object)?)
+    }
+
+    /// The queue of the native object of this name, if its type is `shared`.
+    #[must_use]
+    pub fn shared_queue(&self, channel: &str, name: &str) -> Option<&Store> {
+        let store = self.names.get(channel)?;
+        let mut objects = self.objects.iter();
+        let (key, object) =
+            objects.find(|(_, o)| o.store == *store && o.owner.is_none() && o.name == name)?;
+        self.backlog(*key).filter(|_| object.settings.object_type == ObjectType::Shared)
     }
 
     /// How consumers know a queue, and what they know an event of it by.

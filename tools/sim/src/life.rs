@@ -5,6 +5,7 @@ use crate::broker::{Broker, Start};
 use crate::check::damage::Known;
 use crate::check::recovery::Checkpoints;
 use crate::check::{Violation, damage, recovery};
+use crate::faults::after_death;
 use crate::ledger::Ledger;
 use crate::world::World;
 use postroad_durable::{ConnIds, Use};
@@ -95,7 +96,7 @@ impl World {
     }
 
     pub(crate) fn next_disk(&mut self) -> MemDisk {
-        if self.random.one_in(4) { self.disk.kill() } else { self.disk.crash(self.random.bits()) }
+        after_death(&self.disk, &mut self.random)
     }
 
     /// The process dies, with loss of power or without; and is started again.

@@ -1,11 +1,13 @@
 //! The lines of a world: connections that come and go, bytes in both directions, and what clients see at their ends.
 
 use crate::broker::Input;
+use crate::check::groups::{Consumer, Delivered};
 use crate::check::{Violation, atom, delivery, schedule};
 use crate::client::{Client, Held, Place, Saw};
 use crate::line::Line;
+use crate::messages::Received;
 use crate::transaction::Transaction;
-use crate::world::World;
+use crate::world::{Seat, World};
 use postroad_amqp::LinkId;
 use postroad_model::settings::ObjectType;
 
@@ -13,12 +15,14 @@ impl World {
     /// Connects a client.
     pub fn connect(&mut self, seat: usize) {
         let first_id = if self.random.one_in(2) { 0 } else { u32::MAX - 20 };
+        let connection = self.seats.iter().map(|seat| seat.connection).max().unwrap_or(0) + 1;
         let Some(place) = self.seats.get_mut(seat).filter(|seat| seat.live.is_none()) else { return };
         let conn = self.conns.take();
         if let Some(broker) = &mut self.broker {
             broker.push(Input::Register(conn));
         }
         let client = Client::new(&place.id, self.now.mono, first_id);
+        place.connection = connection;
         place.live = Some((client, Line::new(conn, &self.adapter, self.now.mono)));
         self.note(|| format!("client-{seat} connects as {}", conn.0));
     }
@@ -229,7 +233,34 @@ impl World {
         if leaving {
             self.returned(&place, &[held], true);
         }
-        Ok(())
+        self.check_group(seat, link, &received)
+    }
+
+    /// Checks a delivery from a queue or a shared object against the earlier ones of its group.
+    fn check_group(&mut self, seat: usize, link: LinkId, received: &Received) -> Result<(), Violation> {
+        let consumers = |seat: usize| {
+            let Seat { connection, live, .. } = &self.seats[seat];
+            let client = live.iter().map(|(client, _)| client).filter(|client| client.is_ready());
+            let receivers = client.flat_map(|client| &client.receivers);
+            receivers
+                .map(|receiver| (Consumer { connection: *connection, serial: receiver.serial }, receiver))
+        };
+        let Some((consumer, receiver)) = consumers(seat).find(|(_, receiver)| receiver.link == link) else {
+            return Ok(());
+        };
+        let place = &receiver.wanted.place;
+        let queue = match place {
+            Place::Queue(name) if !delivery::may_repeat(name) => self.ledger.named(name),
+            Place::Object(channel, None, name) => self.ledger.shared_queue(channel, name),
+            _ => None,
+        };
+        // On a full disk the broker may end a link before its client learns of that.
+        let queue = queue.filter(|_| !self.shadow.enlisted.is_off());
+        let Some((queue, sent)) = queue.zip(self.messages.get(received.number)) else { return Ok(()) };
+        let is_first_attempt = received.delivery_count == 0;
+        let delivered = Delivered { place, queue, consumer, number: received.number, sent, is_first_attempt };
+        let is_attached = |owner| (0..self.seats.len()).flat_map(consumers).any(|(other, _)| other == owner);
+        self.shadow.groups.check(delivered, is_attached)
     }
 
     fn ack_confirmed(&mut self, place: &Place, held: &Held, accepted: bool) -> Result<(), Violation> {

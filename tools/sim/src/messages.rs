@@ -1,13 +1,13 @@
 //! The messages of a run: what was sent, so that what arrives can be compared with it, byte for byte.
 
+use crate::broker::Sabotage;
 use crate::random::Random;
 use bytes::Bytes;
-use postroad_amqp_codec::Encode;
 use postroad_amqp_codec::composite::decode_composite;
 use postroad_amqp_codec::message::{
     Body, Header, Message as Whole, MessageId, Properties, Sections, ValueRef, find_in_map,
 };
-use postroad_amqp_codec::{Map, Reader, Symbol, Value};
+use postroad_amqp_codec::{Decode, Encode, Map, Reader, Symbol, Value};
 use postroad_model::annotations::Delay;
 use postroad_model::message::Message;
 
@@ -21,7 +21,7 @@ pub const NOTE: &str = "x-opt-sim-note";
 pub const MAX_DELAY_MS: u64 = 3_000;
 
 /// One message that a client has sent, at least once.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Sent {
     /// Index into [`COLOURS`].
     pub colour: usize,
@@ -29,6 +29,10 @@ pub struct Sent {
     pub key: u64,
     /// Asked to be kept.
     pub durable: bool,
+    /// The priority in its header.
+    pub priority: u8,
+    /// Its group id.
+    pub group: Option<String>,
     /// Not to be delivered at once.
     pub delay: Option<Delay>,
     /// Sent more than once under the same message-id.
@@ -59,12 +63,27 @@ pub struct Received {
 }
 
 /// All messages of a run, by number.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct Messages {
     sent: Vec<Sent>,
+    /// Chooses the groups of the messages that [`Self::make`] creates.
+    groups: Option<Random>,
+    /// For [`Sabotage::IgnoredGroups`]: the broker does not see group ids.
+    hides_groups: bool,
 }
 
 impl Messages {
+    /// No messages yet.
+    #[must_use]
+    pub fn new(sabotage: Sabotage) -> Self {
+        Self { sent: Vec::new(), groups: None, hides_groups: sabotage == Sabotage::IgnoredGroups }
+    }
+
+    /// Gives two thirds of the random messages a group.
+    pub const fn use_groups(&mut self, random: Random) {
+        self.groups = Some(random);
+    }
+
     /// Makes a message that a seat sends to a store at a wall-clock time, and that goes to `to` if it names an address
     /// itself. Returns its number and its bytes.
     pub fn make(
@@ -74,7 +93,6 @@ impl Messages {
         to: Option<&str>,
         wall: u64,
     ) -> (u64, Bytes) {
-        let number = self.sent.len() as u64;
         let colour = random.index(COLOURS.len());
         let (key, durable) = (random.below(4), !random.one_in(4));
         let ttl = random.one_in(12).then(|| u32::try_from(random.range(1, 3_000)).unwrap_or(1));
@@ -93,19 +111,27 @@ impl Messages {
             ttl,
             ..Header::default()
         };
-        let (whole, bare) = encode(number, COLOURS[colour], key, to, (header, delay), size);
-        self.sent.push(Sent {
-            colour,
-            key,
-            durable,
-            delay,
-            resent: false,
-            transacted: false,
-            by,
-            bare,
-            whole,
-        });
-        (number, self.sent.last().map(|sent| sent.whole.clone()).unwrap_or_default())
+        // A group has one colour, so a selector matches all of its messages or none.
+        let in_group = self.groups.as_mut().map(|random| random.below(3)).filter(|group| *group > 0);
+        let group = in_group.map(|group| format!("{}-{group}", COLOURS[colour]));
+        let sent = Sent { colour, key, delay, group, by, ..Sent::default() };
+        self.add(sent, header, to, size)
+    }
+
+    fn add(&mut self, mut sent: Sent, header: Header, to: Option<&str>, size: u64) -> (u64, Bytes) {
+        let number = self.len();
+        sent.durable = header.durable;
+        sent.priority = header.priority;
+        let properties = Properties {
+            message_id: Some(MessageId::String(format!("m{number}"))),
+            to: to.map(str::to_owned),
+            group_id: if self.hides_groups { None } else { sent.group.clone() },
+            ..Properties::default()
+        };
+        (sent.whole, sent.bare) = encode(number, &sent, header, properties, size);
+        let whole = sent.whole.clone();
+        self.sent.push(sent);
+        (number, whole)
     }
 
     /// A durable message of one colour that never expires, as a probe.
@@ -115,24 +141,17 @@ impl Messages {
 
     /// A message of one colour that never expires.
     pub fn plain(&mut self, colour: usize, durable: bool) -> (u64, Bytes) {
-        let number = self.sent.len() as u64;
-        let header = Header { durable, ..Header::default() };
-        let key = number + 100;
-        let (whole, bare) =
-            encode(number, COLOURS.get(colour).copied().unwrap_or("red"), key, None, (header, None), 5);
-        let by = (usize::MAX, String::new());
-        self.sent.push(Sent {
-            colour,
-            key,
-            durable,
-            delay: None,
-            resent: false,
-            transacted: false,
-            by,
-            bare,
-            whole: whole.clone(),
-        });
-        (number, whole)
+        self.add_plain(Sent { colour, ..Sent::default() }, durable)
+    }
+
+    /// A durable message that never expires, perhaps of a group.
+    pub fn grouped(&mut self, group: Option<String>) -> (u64, Bytes) {
+        self.add_plain(Sent { group, ..Sent::default() }, true)
+    }
+
+    fn add_plain(&mut self, sent: Sent, durable: bool) -> (u64, Bytes) {
+        let sent = Sent { key: self.len() + 100, by: (usize::MAX, String::new()), ..sent };
+        self.add(sent, Header { durable, ..Header::default() }, None, 5)
     }
 
     /// The bytes of a message, to send it again.
@@ -187,7 +206,9 @@ impl Messages {
         let bare = payload.get(sections.bare_message().start as usize..).unwrap_or_default();
         let number = number_of(bare)?;
         let sent = self.get(number).ok_or_else(|| format!("message {number} was never sent"))?;
-        if sent.bare != bare {
+        if sent.bare != bare
+            && (sent.group.is_none() || without_first_mark(bare).as_ref() != Some(&sent.bare))
+        {
             return Err(format!("message {number} arrived with other bytes than it was sent with"));
         }
         Ok(Received { number, event, delivery_count: header.delivery_count, durable: header.durable, note })
@@ -211,21 +232,14 @@ impl Messages {
 }
 
 /// Everything, and the sections behind the header.
-fn encode(
-    number: u64,
-    colour: &str,
-    key: u64,
-    to: Option<&str>,
-    (header, delay): (Header, Option<Delay>),
-    size: u64,
-) -> (Bytes, Bytes) {
-    let mut properties = Map::new();
-    properties.insert("n", number);
-    properties.insert("colour", colour);
-    properties.insert("k", key.to_string().as_str());
+fn encode(number: u64, sent: &Sent, header: Header, properties: Properties, size: u64) -> (Bytes, Bytes) {
+    let mut application = Map::new();
+    application.insert("n", number);
+    application.insert("colour", COLOURS.get(sent.colour).copied().unwrap_or("red"));
+    application.insert("k", sent.key.to_string().as_str());
     let filler = char::from(b'a' + u8::try_from(number % 26).unwrap_or(0));
     let text: String = std::iter::repeat_n(filler, usize::try_from(size).unwrap_or(0)).collect();
-    let annotation = delay.map(|delay| match delay {
+    let annotation = sent.delay.map(|delay| match delay {
         Delay::Until(at) => ("x-opt-delivery-time", Value::Timestamp(i64::try_from(at).unwrap_or(i64::MAX))),
         Delay::For(ms) => ("x-opt-delivery-delay", Value::Ulong(ms)),
     });
@@ -233,12 +247,8 @@ fn encode(
         header: Some(header),
         message_annotations: annotation
             .map(|(key, value)| Map(vec![(Symbol::from_static(key).into(), value)])),
-        properties: Some(Properties {
-            message_id: Some(MessageId::String(format!("m{number}"))),
-            to: to.map(str::to_owned),
-            ..Properties::default()
-        }),
-        application_properties: Some(properties),
+        properties: Some(properties),
+        application_properties: Some(application),
         body: Body::Value(Value::String(text)),
         ..Whole::default()
     };
@@ -248,6 +258,17 @@ fn encode(
     let start = Sections::scan(&whole).map_or(0, |sections| sections.bare_message().start as usize);
     let bare = whole.slice(start.min(whole.len())..);
     (whole, bare)
+}
+
+/// A bare message without the property that marks a consumer's first message of a group (QU-11); `None` if it has no such mark.
+fn without_first_mark(bare: &[u8]) -> Option<Bytes> {
+    let mut message = Whole::decode(&mut Reader::new(bare)).ok()?;
+    let Map(properties) = message.application_properties.as_mut()?;
+    let mark = (Value::from("JMSXGroupFirstForConsumer"), Value::from(true));
+    properties.remove(properties.iter().position(|property| *property == mark)?);
+    let mut bytes = Vec::new();
+    message.encode(&mut bytes);
+    Some(bytes.into())
 }
 
 fn number_of(bare: &[u8]) -> Result<u64, String> {

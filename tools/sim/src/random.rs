@@ -11,6 +11,12 @@ impl Random {
         Self(seed)
     }
 
+    /// The second stream of a seed, for the choices that features add. Drawing from it does not shift the main stream.
+    #[must_use]
+    pub const fn for_features(seed: u64) -> Self {
+        Self(seed ^ 0x6665_6174_7572_6573)
+    }
+
     /// 64 random bits.
     pub fn bits(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);

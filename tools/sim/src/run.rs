@@ -3,8 +3,9 @@
 use crate::broker::{Input, Sabotage};
 use crate::catalogue::Catalogue;
 use crate::check::Violation;
+use crate::profile::Profile;
 use crate::world::{Tally, World};
-use crate::{cluster, faults, healing, workload};
+use crate::{cluster, faults, healing, policies, workload};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 /// Clients of a run.
@@ -15,6 +16,8 @@ const SEATS: usize = 5;
 pub struct Plan {
     /// The seed; everything follows from it.
     pub seed: u64,
+    /// The compatibility value and the features.
+    pub profile: Profile,
     /// Operations of clients and operators before healing begins.
     pub operations: u64,
     /// A bug that is put back on purpose.
@@ -84,10 +87,10 @@ pub(crate) fn caught(attempt: impl FnOnce() -> Result<(), Violation>) -> Result<
 }
 
 fn attempt(plan: &Plan, history: History, trace: usize, place: &mut Option<World>) -> Result<(), Violation> {
-    let world = place.insert(World::new(plan.seed, SEATS, plan.sabotage, trace)?);
-    world.transactions = plan.transactions;
+    let world = place.insert(World::new(plan, SEATS, trace)?);
     let mut names = Catalogue::default();
     names.has_shared = plan.transactions;
+    policies::define(world);
     define(world, &mut names);
     history(plan, world, &mut names)
 }
@@ -111,7 +114,10 @@ fn clustered(plan: &Plan, world: &mut World, names: &mut Catalogue) -> Result<()
 fn chaos(plan: &Plan, world: &mut World, names: &mut Catalogue) -> Result<(), Violation> {
     while world.tally.operations < plan.operations {
         match world.random.below(100) {
-            0..=34 => workload::operate(world, names),
+            0..=34 => {
+                workload::operate(world, names);
+                policies::administer(world, names);
+            }
             35..=64 => {
                 let seat = world.random.index(world.seats.len());
                 world.carry(seat)?;

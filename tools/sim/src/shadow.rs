@@ -1,6 +1,6 @@
 //! What the simulated clients know, over all crashes: what they were told, what they have seen, what they have said.
 
-use crate::check::{atom, held};
+use crate::check::{atom, groups, held};
 use crate::client::Place;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -55,6 +55,8 @@ pub struct Shadow {
     pub transactions: atom::Transactions,
     /// What open transactions have taken.
     pub enlisted: held::Enlisted,
+    /// What consumers have seen of message groups.
+    pub groups: groups::Groups,
 }
 
 impl Shadow {

@@ -1,12 +1,16 @@
 //! Short runs with fixed seeds; long ones are `cargo xtask sim`.
 
 use crate::broker::Sabotage;
-use crate::check::Violation;
-use crate::run::{Plan, run};
-use crate::{network, topics};
+use crate::profile::{Feature, Features, Profile};
+use crate::run::{Outcome, Plan, run, run_cluster};
+use crate::world::Tally;
+use crate::{network, sites, topics};
+use postroad_model::compatibility::Compatibility;
 
-const PLAN: Plan = Plan {
+/// Regression seeds and planted bugs keep the profile with which they were found. For most of them it is this one.
+pub(crate) const PLAN: Plan = Plan {
     seed: 1,
+    profile: Profile { compatibility: Compatibility::V0_3, features: Features::NONE },
     operations: 400,
     sabotage: Sabotage::None,
     calm: false,
@@ -15,21 +19,37 @@ const PLAN: Plan = Plan {
     trace: 60,
 };
 
-/// Runs this history; a promise that is broken in it fails the test, with its trace.
+const NEWEST: Plan = Plan { profile: Profile::NEWEST, ..PLAN };
+
+/// A plan with the profile that the command line gives this seed.
+fn of_seed(seed: u64, plan: Plan) -> Plan {
+    Plan { seed, profile: Profile::of_seed(seed), ..plan }
+}
+
+/// Runs a history. A violation fails the test, with its trace.
+#[track_caller]
+fn passes(run: fn(&Plan) -> Outcome, plan: Plan) -> Tally {
+    let outcome = run(&plan);
+    if let Some((violation, trace)) = outcome.violation {
+        panic!("--seed {} {}: {violation}\n{}", plan.seed, plan.profile, trace.join("\n"));
+    }
+    outcome.tally
+}
+
 #[track_caller]
 fn keeps_its_promises(seed: u64, operations: u64) {
-    if let Some((violation, trace)) = run(&Plan { seed, operations, ..PLAN }).violation {
-        panic!("seed {seed}: {violation}\n{}", trace.join("\n"));
-    }
+    passes(run, Plan { seed, operations, ..PLAN });
 }
 
 /// Some history of the seeds up to `last` shows a sabotage, by a rule whose name has this text.
 ///
 /// The seed of the plan is tried first. A change of the engine can shift histories: the search then takes longer, and prints a better seed.
 #[track_caller]
-fn is_found(plan: Plan, last: u64, rule: &str, run: impl Fn(&Plan) -> Option<Violation>) {
+fn is_found(plan: Plan, last: u64, rule: &str, run: fn(&Plan) -> Outcome) {
     let mut seeds = [plan.seed].into_iter().chain((1..=last).filter(|seed| *seed != plan.seed));
-    let shows = |&seed: &u64| run(&Plan { seed, trace: 0, ..plan }).is_some_and(|it| it.rule.contains(rule));
+    let shows = |&seed: &u64| {
+        run(&Plan { seed, trace: 0, ..plan }).violation.is_some_and(|(it, _)| it.rule.contains(rule))
+    };
     let Some(seed) = seeds.find(shows) else { panic!("{:?} is not found by \"{rule}\"", plan.sabotage) };
     println!("{:?} is found by \"{rule}\" with seed {seed}", plan.sabotage);
 }
@@ -37,7 +57,7 @@ fn is_found(plan: Plan, last: u64, rule: &str, run: impl Fn(&Plan) -> Option<Vio
 #[test]
 fn no_promise_is_broken() {
     for seed in 1..=8 {
-        keeps_its_promises(seed, PLAN.operations);
+        passes(run, of_seed(seed, PLAN));
     }
 }
 
@@ -93,7 +113,7 @@ fn a_first_attempt_may_come_late() {
 
 #[test]
 fn the_same_seed_gives_the_same_run() {
-    let plan = Plan { seed: 99, ..PLAN };
+    let plan = Plan { seed: 99, ..NEWEST };
     assert_eq!(run(&plan).digest, run(&plan).digest);
 }
 
@@ -114,12 +134,12 @@ const SHARING: Plan = Plan { transactions: true, ..PLAN };
 
 #[test]
 fn transactions_and_shared_objects_keep_their_promises() {
-    // The last two send, and accept, in a transaction over a link that the broker has ended.
-    let special = [(42_003, 2_000), (61_034, 2_000)];
-    for (seed, operations) in (1..=8).map(|seed| (seed, SHARING.operations)).chain(special) {
-        if let Some((violation, trace)) = run(&Plan { seed, operations, ..SHARING }).violation {
-            panic!("seed {seed}: {violation}\n{}", trace.join("\n"));
-        }
+    for seed in 1..=8 {
+        passes(run, of_seed(seed, SHARING));
+    }
+    // These send, and accept, in a transaction over a link that the broker has ended.
+    for seed in [42_003, 61_034] {
+        passes(run, Plan { seed, operations: 2_000, ..SHARING });
     }
 }
 
@@ -133,21 +153,15 @@ fn sabotaged_transactions_and_shared_objects_are_found() {
         (Sabotage::NoCopies, "shared objects", 1),
     ];
     for (sabotage, rule, seed) in bugs {
-        is_found(Plan { seed, sabotage, ..SHARING }, 40, rule, |plan| Some(run(plan).violation?.0));
+        is_found(Plan { seed, sabotage, ..SHARING }, 40, rule, run);
     }
 }
 
 #[test]
 fn linked_brokers_lose_and_double_nothing() {
     for brokers in [2, 3] {
-        let mut confirmed = 0;
-        for seed in 1..=15 {
-            let outcome = network::run(&Plan { seed, operations: 300, brokers, ..PLAN });
-            if let Some((violation, trace)) = outcome.violation {
-                panic!("{brokers} brokers, seed {seed}: {violation}\n{}", trace.join("\n"));
-            }
-            confirmed += outcome.tally.confirmed;
-        }
+        let plans = (1..=15).map(|seed| of_seed(seed, Plan { operations: 300, brokers, ..PLAN }));
+        let confirmed: u64 = plans.map(|plan| passes(network::run, plan).confirmed).sum();
         assert!(confirmed > 300, "only {confirmed} messages were confirmed");
     }
 }
@@ -155,9 +169,8 @@ fn linked_brokers_lose_and_double_nothing() {
 #[test]
 fn equal_ways_carry_equal_shares() {
     for seed in 1..=4 {
-        let outcome = network::run_shares(&Plan { seed, operations: 150, ..PLAN });
-        assert!(outcome.violation.is_none(), "seed {seed}: {:?}", outcome.violation);
-        assert!(outcome.tally.delivered >= 150 && outcome.tally.crashes > 0);
+        let tally = passes(network::run_shares, of_seed(seed, Plan { operations: 150, ..PLAN }));
+        assert!(tally.delivered >= 150 && tally.crashes > 0);
     }
     let found = network::run_shares(&Plan { sabotage: Sabotage::NeglectedRoute, ..PLAN }).violation;
     assert_eq!(found.map(|(violation, _)| violation.rule), Some("shares"));
@@ -169,30 +182,31 @@ fn no_confirmed_message_ends_in_silence_whatever_operators_do() {
     // In 5 and 12 messages wait for a renamed broker behind some that are in doubt.
     // In 21 and 22 a broker is replaced before all its neighbours have seen that it is dead.
     for seed in [5, 12, 21, 22] {
-        let outcome = network::run_operators(&Plan { seed, operations: 40, ..PLAN });
-        if let Some((violation, trace)) = outcome.violation {
-            panic!("seed {seed}: {violation}\n{}", trace.join("\n"));
-        }
-        confirmed += outcome.tally.confirmed;
+        confirmed += passes(network::run_operators, Plan { seed, operations: 40, ..PLAN }).confirmed;
     }
+    confirmed += passes(network::run_operators, Plan { operations: 40, ..NEWEST }).confirmed;
     assert!(confirmed > 40, "only {confirmed} messages were confirmed");
 }
 
 /// The damage takes the record that made `$topics`.
 #[test]
 fn a_salvaged_subscription_keeps_its_backlog_when_its_subscriber_returns() {
-    if let Some((violation, trace)) =
-        network::run_operators(&Plan { seed: 23, operations: 100, ..PLAN }).violation
-    {
-        panic!("{violation}\n{}", trace.join("\n"));
-    }
+    passes(network::run_operators, Plan { seed: 23, operations: 100, ..PLAN });
+}
+
+/// The leaf is replaced, and its hub forwards the publications that waited for it before its subscriber is back.
+#[test]
+fn a_replaced_leaf_gets_the_publications_that_were_kept_for_its_predecessor() {
+    let profile =
+        Profile { compatibility: Compatibility::V0_4, features: Features::NONE.with(Feature::Leaves) };
+    passes(network::run_operators, Plan { seed: 26, profile, operations: 40, ..PLAN });
 }
 
 /// The ledger notices this sabotage.
 #[track_caller]
 fn the_ledger_finds(sabotage: Sabotage, seed: u64) {
     let plan = Plan { seed, sabotage, operations: 40, ..PLAN };
-    is_found(plan, 60, "ledger: kept", |plan| Some(network::run_operators(plan).violation?.0));
+    is_found(plan, 60, "ledger: kept", network::run_operators);
 }
 
 #[test]
@@ -210,7 +224,7 @@ fn the_ledger_finds_other_faults_of_operators_days() {
 #[test]
 fn a_tail_that_is_lost_unnoticed_after_an_orderly_stop_is_found() {
     let plan = Plan { sabotage: Sabotage::NoWitness, operations: 40, ..PLAN };
-    is_found(plan, 60, "recovery", |plan| Some(network::run_operators(plan).violation?.0));
+    is_found(plan, 60, "recovery", network::run_operators);
 }
 
 #[test]
@@ -223,26 +237,20 @@ fn bugs_of_links_are_found() {
     ];
     for (sabotage, rule, seed) in bugs {
         let plan = Plan { seed, sabotage, operations: 600, ..PLAN };
-        is_found(plan, 400, rule, |plan| Some(network::run(plan).violation?.0));
+        is_found(plan, 400, rule, network::run);
     }
 }
 
 #[test]
 fn the_same_seed_gives_linked_brokers_the_same_history() {
-    let plan = Plan { seed: 99, ..PLAN };
+    let plan = Plan { seed: 99, ..NEWEST };
     assert_eq!(network::run(&plan).digest, network::run(&plan).digest);
 }
 
 #[test]
 fn a_cluster_keeps_the_promises_of_one_broker() {
-    let mut confirmed = 0;
-    for seed in 1..=6 {
-        let outcome = crate::run::run_cluster(&Plan { seed, operations: 800, ..SHARING });
-        if let Some((violation, trace)) = outcome.violation {
-            panic!("seed {seed}: {violation}\n{}", trace.join("\n"));
-        }
-        confirmed += outcome.tally.confirmed;
-    }
+    let plans = (1..=6).map(|seed| of_seed(seed, Plan { operations: 800, ..SHARING }));
+    let confirmed: u64 = plans.map(|plan| passes(run_cluster, plan).confirmed).sum();
     assert!(confirmed > 200, "only {confirmed} messages were confirmed");
 }
 
@@ -259,7 +267,7 @@ fn each_rule_of_clusters_that_is_taken_away_is_found() {
     ];
     for (sabotage, seed) in bugs {
         let plan = Plan { seed, sabotage, operations: 1_000, ..SHARING };
-        is_found(plan, 60, "", |plan| Some(crate::run::run_cluster(plan).violation?.0));
+        is_found(plan, 60, "", run_cluster);
     }
 }
 
@@ -267,11 +275,8 @@ fn each_rule_of_clusters_that_is_taken_away_is_found() {
 fn site_switches_lose_only_what_the_replaced_site_lists() {
     let mut all = [0; 3];
     for seed in [1, 4] {
-        let outcome = crate::sites::run(&Plan { seed, operations: 600, ..PLAN });
-        if let Some((violation, trace)) = outcome.violation {
-            panic!("seed {seed}: {violation}\n{}", trace.join("\n"));
-        }
-        let counts = [outcome.tally.confirmed, outcome.tally.stops, outcome.tally.restores];
+        let tally = passes(sites::run, of_seed(seed, Plan { operations: 600, ..PLAN }));
+        let counts = [tally.confirmed, tally.stops, tally.restores];
         all = std::array::from_fn(|at| all[at] + counts[at]);
     }
     assert!(all.iter().all(|count| *count > 0), "confirmed, planned, forced: {all:?} is no trial");
@@ -279,32 +284,25 @@ fn site_switches_lose_only_what_the_replaced_site_lists() {
 
 #[test]
 fn a_leader_that_a_switch_has_made_a_learner_hands_over() {
-    let outcome = crate::sites::run(&Plan { seed: 592, operations: 2_000, ..PLAN });
-    assert_eq!(outcome.violation.map(|(violation, _)| violation.to_string()), None);
+    passes(sites::run, Plan { seed: 592, operations: 2_000, ..PLAN });
 }
 
 #[test]
 fn a_confirmation_without_the_synchronous_standby_is_found() {
     let plan = Plan { seed: 6, sabotage: Sabotage::NoStandbyWait, operations: 1_500, ..PLAN };
-    is_found(plan, 60, "", |plan| Some(crate::sites::run(plan).violation?.0));
+    is_found(plan, 60, "", sites::run);
 }
 
 #[test]
 fn a_takeover_by_the_stalest_member_is_found() {
     let plan = Plan { seed: 73, sabotage: Sabotage::StaleCandidate, operations: 2_000, ..PLAN };
-    is_found(plan, 200, "lost", |plan| Some(crate::sites::run(plan).violation?.0));
+    is_found(plan, 200, "lost", sites::run);
 }
 
 #[test]
 fn listeners_get_what_they_may_have_and_nothing_else() {
-    let mut delivered = 0;
-    for seed in 1..=12 {
-        let outcome = topics::run(&Plan { seed, operations: 500, ..PLAN });
-        if let Some((violation, trace)) = outcome.violation {
-            panic!("seed {seed}: {violation}\n{}", trace.join("\n"));
-        }
-        delivered += outcome.tally.delivered;
-    }
+    let plans = (1..=12).map(|seed| of_seed(seed, Plan { operations: 500, ..PLAN }));
+    let delivered: u64 = plans.map(|plan| passes(topics::run, plan).delivered).sum();
     assert!(delivered > 500, "only {delivered} messages were delivered");
 }
 
@@ -312,17 +310,57 @@ fn listeners_get_what_they_may_have_and_nothing_else() {
 #[test]
 fn a_withheld_publication_is_not_delivered_after_a_crash() {
     for seed in [120, 161] {
-        if let Some((violation, trace)) = topics::run(&Plan { seed, operations: 2_000, ..PLAN }).violation {
-            panic!("seed {seed}: {violation}\n{}", trace.join("\n"));
-        }
+        passes(topics::run, Plan { seed, operations: 2_000, ..PLAN });
     }
 }
 
 #[test]
 fn bugs_of_listeners_and_rights_are_found() {
     for (sabotage, rule) in [(Sabotage::NoCopies, "listeners"), (Sabotage::ForgottenRights, "rights")] {
-        is_found(Plan { sabotage, operations: 500, ..PLAN }, 60, rule, |plan| {
-            Some(topics::run(plan).violation?.0)
-        });
+        is_found(Plan { sabotage, operations: 500, ..PLAN }, 60, rule, topics::run);
+    }
+}
+
+#[test]
+fn bugs_of_policies_and_groups_are_found() {
+    let bugs = [
+        (Sabotage::SkippedPolicy, "inherited settings", 1),
+        (Sabotage::StalledPolicy, "policies are applied", 1),
+        (Sabotage::IgnoredGroups, "one consumer per group", 2),
+        (Sabotage::SwappedDeliveries, "order of a group", 2),
+    ];
+    for (sabotage, rule, seed) in bugs {
+        is_found(Plan { seed, sabotage, ..NEWEST }, 200, rule, run);
+    }
+}
+
+#[test]
+fn bugs_of_virtual_topics_are_found() {
+    let bugs = [
+        (Sabotage::NoVirtualCopies, "virtual topics: all", 1),
+        (Sabotage::RepeatedCopies, "virtual topics: once", 1),
+    ];
+    for (sabotage, rule, seed) in bugs {
+        is_found(Plan { seed, sabotage, ..NEWEST }, 60, rule, topics::run);
+    }
+}
+
+#[test]
+fn hubs_and_branches_deliver_each_message_once_and_in_order() {
+    let plans = (1..=3).map(|seed| of_seed(seed, Plan { operations: 300, ..PLAN }));
+    let confirmed: u64 = plans.map(|plan| passes(network::run_branches, plan).confirmed).sum();
+    assert!(confirmed > 100, "only {confirmed} messages were confirmed");
+}
+
+#[test]
+fn bugs_of_hubs_and_branches_are_found() {
+    let bugs = [
+        (Sabotage::IgnoredGroups, "order of a key", 1),
+        (Sabotage::ForgottenAcks, "once", 1),
+        (Sabotage::RelayingLeaf, "a leaf relays nothing", 1),
+        (Sabotage::NoVirtualCopies, "delivered", 1),
+    ];
+    for (sabotage, rule, seed) in bugs {
+        is_found(Plan { seed, sabotage, operations: 300, ..NEWEST }, 60, rule, network::run_branches);
     }
 }

@@ -276,6 +276,9 @@ pub fn settle_range(world: &mut World, seat: usize, at: usize, range: (usize, us
         if let Some(note) = note {
             world.shadow.notes.entry(note).or_default().insert(held.number);
         }
+        if matches!(state, DeliveryState::Modified { undeliverable_here: true, .. }) {
+            world.shadow.groups.note_refusal(held.number);
+        }
         match state {
             DeliveryState::Accepted => {
                 world.shadow.accepted.entry(place.clone()).or_default().insert(item);

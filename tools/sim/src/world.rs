@@ -1,11 +1,11 @@
 //! One simulated world: a broker over a disk in memory, clients over byte pipes, and the checkers around them. Its clock
 //! moves when it is told to; nothing happens that the seed did not choose.
 
-use crate::broker::{Broker, Config, Sabotage};
+use crate::broker::{Broker, Config};
 use crate::check::identity::Identities;
 use crate::check::order::Order;
 use crate::check::recovery::Checkpoints;
-use crate::check::{View, Violation, check_record, recovery};
+use crate::check::{View, Violation, check_record, policies, recovery};
 use crate::client::Client;
 use crate::cluster::{Cluster, failover};
 use crate::engine_time::EngineTime;
@@ -13,7 +13,9 @@ use crate::ledger::Ledger;
 use crate::life::Folder;
 use crate::line::Line;
 use crate::messages::Messages;
+use crate::profile::{Feature, Profile};
 use crate::random::Random;
+use crate::run::Plan;
 use crate::shadow::Shadow;
 use postroad_adapter_amqp::AdapterConfig;
 use postroad_durable::ConnIds;
@@ -28,6 +30,8 @@ use std::sync::Arc;
 pub struct Seat {
     /// Its client id.
     pub id: String,
+    /// The number of its latest connection among all of the run.
+    pub connection: u64,
     /// Its connection.
     pub live: Option<(Client, Line)>,
 }
@@ -64,8 +68,12 @@ pub struct Tally {
 /// Broker, disk, clients, checkers.
 #[derive(Debug)]
 pub struct World {
-    /// All chance.
+    /// The main stream of chance.
     pub random: Random,
+    /// The stream for the choices that features add.
+    pub feature_random: Random,
+    /// The compatibility value and the features.
+    pub profile: Profile,
     /// The clocks.
     pub now: Now,
     /// The data folder.
@@ -116,11 +124,14 @@ impl World {
     ///
     /// # Errors
     /// If it does not start.
-    pub fn new(seed: u64, seats: usize, sabotage: Sabotage, trace_lines: usize) -> Result<Self, Violation> {
+    pub fn new(plan: &Plan, seats: usize, trace_lines: usize) -> Result<Self, Violation> {
+        let Plan { seed, profile, sabotage, transactions, .. } = *plan;
+        let compatibility = profile.compatibility;
         let mut random = Random::new(seed);
         let memory = if random.one_in(4) { random.range(2_000, 60_000) } else { 1 << 30 };
         let settings = BrokerSettings {
             name: "sim".into(),
+            compatibility: Some(compatibility),
             max_window: 200,
             job_batch: 3,
             memory,
@@ -134,17 +145,26 @@ impl World {
         if seed.is_multiple_of(2) {
             disk.write_whole_blocks();
         }
+        let mut feature_random = Random::for_features(seed);
+        let mut messages = Messages::new(sabotage);
+        if profile.has(Feature::Groups) {
+            messages.use_groups(Random::new(feature_random.bits()));
+        }
         let mut world = Self {
             random,
+            feature_random,
+            profile,
             now: Now { wall: 1_000_000, mono: 0 },
             disk,
             broker: None,
-            seats: (0..seats).map(|n| Seat { id: format!("client-{n}"), live: None }).collect(),
-            messages: Messages::default(),
+            seats: (0..seats)
+                .map(|n| Seat { id: format!("client-{n}"), connection: 0, live: None })
+                .collect(),
+            messages,
             ledger: Ledger::default(),
             shadow: Shadow::default(),
             tally: Tally::default(),
-            transactions: false,
+            transactions,
             order: Order::default(),
             identities: Identities::default(),
             cluster: None,
@@ -154,7 +174,7 @@ impl World {
             before: 0,
             checkpoints: Checkpoints::new(),
             config: Config { settings, checkpoint_every, sabotage, started: 0 },
-            adapter: Arc::new(AdapterConfig::default()),
+            adapter: Arc::new(AdapterConfig { compatibility, ..AdapterConfig::default() }),
             conns: ConnIds::default(),
             lives: 0,
             last_stop: None,
@@ -286,12 +306,13 @@ impl World {
             check_record(&view, &mut self.order, &mut self.identities, record)?;
             self.ledger.apply(record, &self.messages).map_err(|text| Violation::new("records", text))?;
         }
+        policies::check_step(&self.ledger, &records)?;
         self.shadow.transactions.check_step(&self.ledger, &self.messages, &records)
     }
 }
 
 /// A record in a few words.
-fn short(record: &postroad_record::Record) -> String {
+pub(crate) fn short(record: &postroad_record::Record) -> String {
     let text = match record {
         postroad_record::Record::Body { id, bytes, .. } => format!("Body {} ({} bytes)", id.0, bytes.len()),
         other => format!("{other:?}"),

@@ -2,7 +2,6 @@
 
 mod backups;
 mod checkpoints;
-mod cluster;
 mod effects;
 mod logs;
 mod salvage;

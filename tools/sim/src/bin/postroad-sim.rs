@@ -1,19 +1,27 @@
 //! Runs the simulator from the command line: `postroad-sim [--seed N] [--operations N] [--runs N]`.
 #![allow(clippy::print_stdout, reason = "a command talks to its user on standard output")]
 
+use postroad_model::compatibility::Compatibility;
 use postroad_sim::broker::Sabotage;
+use postroad_sim::profile::{Features, Profile, parse_compatibility};
 use postroad_sim::run::{Outcome, Plan, run, run_cluster};
 use postroad_sim::{network, sites, topics};
 use std::process::ExitCode;
 
 const USAGE: &str = "\
-usage: postroad-sim [--seed N] [--operations N] [--runs N] [--links] [--three] [--shares] [--operators] [--topics] [--cluster] [--sites] [--plain] [--twin] [--keep-going] [--trace N] [--sabotage BUG]
+usage: postroad-sim [--seed N] [--operations N] [--runs N] [--compatibility VALUE] [--features LIST]
+                    [--links] [--three] [--shares] [--operators] [--branches] [--topics] [--cluster] [--sites]
+                    [--plain] [--twin] [--keep-going] [--trace N] [--sabotage BUG]
 
   --seed N         the first seed (default 1); each further run takes the next one
   --operations N   operations of a run (default 2000)
   --runs N         runs (default 1)
+  --compatibility VALUE
+                   a version or latest; without it three seeds of four run at the newest value, and the others at older ones
+  --features LIST  none, all, or some of policies,groups,leaves,virtual-topics; without it each seed has its own choice
   --links          two brokers with links between them; --three: three in a row; --shares: five with three equal ways
   --operators      four brokers that are renamed, replaced, restored, copied and retired; 100 operations are a long history
+  --branches       two hubs and three branches, whose consumers of groups, exclusive queues and virtual topics move about
   --topics         users who publish to topics and subscribe to filters, while their rights change
   --cluster        three members in the place of the one broker
   --sites          a cluster at two sites, with planned switches (counted as stops) and forced ones (as starts on another folder)
@@ -21,9 +29,10 @@ usage: postroad-sim [--seed N] [--operations N] [--runs N] [--links] [--three] [
   --twin           every run twice: both must see the same
   --keep-going     go on after a violation
   --trace N        lines of the trace to show for a violation (default 60)
-  --sabotage BUG   put a bug back on purpose, to see it found: early, mark, split, copies, free, sends; with --links
-                   early, freed, line, blocks; with --shares route; with --operators receipts, hearsay, clone, letters, witness;
-                   with --topics early, copies, rights; with --cluster leader, disk,
+  --sabotage BUG   put a bug back on purpose, to see it found: early, mark, split, copies, free, sends, skipped, stalled,
+                   groups, swapped; with --branches groups, acks, leaf, virtual;
+                   with --links early, freed, line, blocks; with --shares route; with --operators receipts, hearsay, clone, letters, witness;
+                   with --topics early, copies, rights, virtual, repeated; with --cluster leader, disk,
                    checkpoint, lease, forgetful, hasty, swept; with --sites standby, candidate
 ";
 
@@ -31,6 +40,8 @@ struct Arguments {
     seed: u64,
     operations: u64,
     runs: u64,
+    compatibility: Option<Compatibility>,
+    features: Option<Features>,
     run: fn(&Plan) -> Outcome,
     brokers: usize,
     plain: bool,
@@ -52,8 +63,13 @@ fn main() -> ExitCode {
     let mut total = [0_u64; 9];
     let mut broken = 0_u64;
     for seed in arguments.seed..arguments.seed.saturating_add(arguments.runs) {
+        let of_seed = Profile::of_seed(seed);
         let plan = Plan {
             seed,
+            profile: Profile {
+                compatibility: arguments.compatibility.unwrap_or(of_seed.compatibility),
+                features: arguments.features.unwrap_or(of_seed.features),
+            },
             operations: arguments.operations,
             sabotage: arguments.sabotage,
             calm: false,
@@ -77,7 +93,7 @@ fn main() -> ExitCode {
         total.iter_mut().zip(numbers).for_each(|(sum, number)| *sum += number);
         let same = !arguments.twin || run(&plan).digest == outcome.digest;
         if outcome.violation.is_some() || !same {
-            tell(seed, &outcome, same);
+            tell(&plan, &outcome, same);
             broken += 1;
             if !arguments.keep_going {
                 break;
@@ -93,18 +109,19 @@ fn main() -> ExitCode {
     if broken == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-fn tell(seed: u64, outcome: &Outcome, same: bool) {
+fn tell(plan: &Plan, outcome: &Outcome, same: bool) {
+    let Plan { seed, profile, .. } = plan;
     if let Some((violation, trace)) = &outcome.violation {
         for line in trace {
             println!("{line}");
         }
         println!(
-            "seed {seed}: VIOLATION of '{}' after {} operations: {}",
+            "--seed {seed} {profile}: VIOLATION of '{}' after {} operations: {}",
             violation.rule, outcome.tally.operations, violation.text
         );
     }
     if !same {
-        println!("seed {seed}: VIOLATION of 'twin run': the same seed gave another run");
+        println!("--seed {seed} {profile}: VIOLATION of 'twin run': the same seed gave another run");
     }
 }
 
@@ -113,6 +130,8 @@ fn read(mut words: impl Iterator<Item = String>) -> Result<Arguments, String> {
         seed: 1,
         operations: 2_000,
         runs: 1,
+        compatibility: None,
+        features: None,
         run,
         brokers: 2,
         plain: false,
@@ -131,6 +150,11 @@ fn read(mut words: impl Iterator<Item = String>) -> Result<Arguments, String> {
             "--operations" => arguments.operations = number()?,
             "--runs" => arguments.runs = number()?,
             "--trace" => arguments.trace = usize::try_from(number()?).unwrap_or(60),
+            "--compatibility" => {
+                arguments.compatibility = Some(parse_compatibility(&words.next().unwrap_or_default())?);
+            }
+            "--features" => arguments.features = Some(Features::parse(&words.next().unwrap_or_default())?),
+            "--branches" => arguments.run = network::run_branches,
             "--shares" => arguments.run = network::run_shares,
             "--operators" => arguments.run = network::run_operators,
             "--links" => arguments.run = network::run,
@@ -144,38 +168,48 @@ fn read(mut words: impl Iterator<Item = String>) -> Result<Arguments, String> {
             "--plain" => arguments.plain = true,
             "--twin" => arguments.twin = true,
             "--keep-going" => arguments.keep_going = true,
-            "--sabotage" => {
-                arguments.sabotage = match words.next().as_deref() {
-                    Some("early") => Sabotage::EarlyEffects,
-                    Some("mark") => Sabotage::NoSentMark,
-                    Some("freed") => Sabotage::FreedAtCut,
-                    Some("line") => Sabotage::OldLineKept,
-                    Some("receipts") => Sabotage::NoReceipts,
-                    Some("hearsay") => Sabotage::NoHearsay,
-                    Some("clone") => Sabotage::CopyAccepted,
-                    Some("letters") => Sabotage::NoDeadLetters,
-                    Some("witness") => Sabotage::NoWitness,
-                    Some("route") => Sabotage::NeglectedRoute,
-                    Some("blocks") => Sabotage::NumbersInBlocks,
-                    Some("leader") => Sabotage::EarlyLeader,
-                    Some("disk") => Sabotage::OwnDisk,
-                    Some("checkpoint") => Sabotage::UnsafeCheckpoint,
-                    Some("lease") => Sabotage::NoLease,
-                    Some("forgetful") => Sabotage::ForgetfulMember,
-                    Some("hasty") => Sabotage::HastyFollower,
-                    Some("swept") => Sabotage::NoSwept,
-                    Some("standby") => Sabotage::NoStandbyWait,
-                    Some("candidate") => Sabotage::StaleCandidate,
-                    Some("split") => Sabotage::SplitCommit,
-                    Some("copies") => Sabotage::NoCopies,
-                    Some("free") => Sabotage::FreeEnlisted,
-                    Some("sends") => Sabotage::EarlySends,
-                    Some("rights") => Sabotage::ForgottenRights,
-                    other => return Err(format!("there is no sabotage {other:?}")),
-                }
-            }
+            "--sabotage" => arguments.sabotage = sabotage(&words.next().unwrap_or_default())?,
             other => return Err(format!("there is no option {other}")),
         }
     }
     Ok(arguments)
+}
+
+fn sabotage(name: &str) -> Result<Sabotage, String> {
+    Ok(match name {
+        "early" => Sabotage::EarlyEffects,
+        "mark" => Sabotage::NoSentMark,
+        "freed" => Sabotage::FreedAtCut,
+        "line" => Sabotage::OldLineKept,
+        "receipts" => Sabotage::NoReceipts,
+        "hearsay" => Sabotage::NoHearsay,
+        "clone" => Sabotage::CopyAccepted,
+        "letters" => Sabotage::NoDeadLetters,
+        "witness" => Sabotage::NoWitness,
+        "route" => Sabotage::NeglectedRoute,
+        "blocks" => Sabotage::NumbersInBlocks,
+        "leader" => Sabotage::EarlyLeader,
+        "disk" => Sabotage::OwnDisk,
+        "checkpoint" => Sabotage::UnsafeCheckpoint,
+        "lease" => Sabotage::NoLease,
+        "forgetful" => Sabotage::ForgetfulMember,
+        "hasty" => Sabotage::HastyFollower,
+        "swept" => Sabotage::NoSwept,
+        "standby" => Sabotage::NoStandbyWait,
+        "candidate" => Sabotage::StaleCandidate,
+        "split" => Sabotage::SplitCommit,
+        "copies" => Sabotage::NoCopies,
+        "free" => Sabotage::FreeEnlisted,
+        "sends" => Sabotage::EarlySends,
+        "rights" => Sabotage::ForgottenRights,
+        "skipped" => Sabotage::SkippedPolicy,
+        "stalled" => Sabotage::StalledPolicy,
+        "groups" => Sabotage::IgnoredGroups,
+        "swapped" => Sabotage::SwappedDeliveries,
+        "acks" => Sabotage::ForgottenAcks,
+        "leaf" => Sabotage::RelayingLeaf,
+        "virtual" => Sabotage::NoVirtualCopies,
+        "repeated" => Sabotage::RepeatedCopies,
+        other => return Err(format!("there is no sabotage '{other}'")),
+    })
 }

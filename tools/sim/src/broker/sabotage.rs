@@ -1,6 +1,8 @@
 //! Bugs that are put back on purpose, to see that the checkers find them.
 
-use postroad_engine::{Command, Settlement};
+use super::Input;
+use postroad_engine::admin::Request;
+use postroad_engine::{Command, Effect, Settlement};
 use postroad_model::definition::Definition;
 use postroad_model::refusal::Code;
 use postroad_record::{Record, Removal};
@@ -61,6 +63,28 @@ pub enum Sabotage {
     NoStandbyWait,
     /// The standby member with the oldest log takes over.
     StaleCandidate,
+    /// A change of policies is recorded as complete without the new settings of the stores.
+    SkippedPolicy,
+    /// A change of policies never reaches the existing destinations.
+    StalledPolicy,
+    /// Messages are dispatched as if they had no group id.
+    IgnoredGroups,
+    /// Two deliveries to one consumer change places.
+    SwappedDeliveries,
+    /// The removal of consumed messages is left out of the journal.
+    ForgottenAcks,
+    /// A leaf behaves like an ordinary broker.
+    RelayingLeaf,
+    /// A broker makes no copies for the queues of virtual topics.
+    NoVirtualCopies,
+    /// The journal has copies without their origins and without the subscription's position, so a start copies publications again.
+    RepeatedCopies,
+}
+
+/// The input that a bug would add to a start.
+pub(super) fn sabotage_start(sabotage: Sabotage) -> Option<Input> {
+    // Policies wait while a configuration file is being applied, and this one never ends.
+    (sabotage == Sabotage::StalledPolicy).then(|| Input::Admin(Box::new(Request::Applying(true))))
 }
 
 /// Does to a command what a bug would do.
@@ -75,6 +99,21 @@ pub(super) fn sabotage_command(sabotage: Sabotage, command: &mut Command) {
     }
 }
 
+/// Does to the effects for one connection what a bug would do.
+pub(super) fn sabotage_effects(sabotage: Sabotage, effects: &mut [Effect]) {
+    if sabotage != Sabotage::SwappedDeliveries {
+        return;
+    }
+    for pair in effects.chunks_exact_mut(2) {
+        if let [Effect::Deliver(first), Effect::Deliver(second)] = pair
+            && first.link == second.link
+        {
+            std::mem::swap(&mut first.tag, &mut second.tag);
+            pair.swap(0, 1);
+        }
+    }
+}
+
 /// Does to the records of a step what a bug would do. `late` are those that were kept for it.
 pub(super) fn sabotage_step(sabotage: Sabotage, payload: &mut Vec<u8>, late: &mut Vec<Record>) {
     let is_of_records = matches!(
@@ -86,6 +125,9 @@ pub(super) fn sabotage_step(sabotage: Sabotage, payload: &mut Vec<u8>, late: &mu
             | Sabotage::NumbersInBlocks
             | Sabotage::NoSwept
             | Sabotage::NoDeadLetters
+            | Sabotage::SkippedPolicy
+            | Sabotage::ForgottenAcks
+            | Sabotage::RepeatedCopies
     );
     if !is_of_records {
         return;
@@ -101,6 +143,15 @@ pub(super) fn sabotage_step(sabotage: Sabotage, payload: &mut Vec<u8>, late: &mu
                 it.dead.as_ref().is_some_and(|dead| dead.reason == Code::BrokerRetired.as_str())
             }))
         }),
+        Sabotage::SkippedPolicy => {
+            if records.iter().any(|record| matches!(record, Record::PoliciesApplied)) {
+                records.retain(|record| !matches!(record, Record::StoreAltered { .. }));
+            }
+        }
+        Sabotage::RepeatedCopies => forget_copying(&mut records),
+        Sabotage::ForgottenAcks => {
+            records.retain(|record| !matches!(record, Record::Removed { why: Removal::Consumed, .. }));
+        }
         Sabotage::NumbersInBlocks => reserve_numbers(&mut records),
         Sabotage::SplitCommit => {
             let puts = records.iter().any(|record| matches!(record, Record::Stored { .. }));
@@ -118,6 +169,20 @@ pub(super) fn sabotage_step(sabotage: Sabotage, payload: &mut Vec<u8>, late: &mu
     }
     payload.clear();
     records.iter().for_each(|record| postroad_record::append(record, payload));
+}
+
+/// Leaves out all that tells a start which publications were copied.
+fn forget_copying(records: &mut Vec<Record>) {
+    records.retain(|it| {
+        !matches!(it, Record::ObjectMoved { .. } | Record::Removed { why: Removal::Unneeded, .. })
+    });
+    for record in records {
+        if let Record::Stored { event, .. } = record
+            && let Some(extra) = &mut event.extra
+        {
+            std::sync::Arc::make_mut(extra).origin = None;
+        }
+    }
 }
 
 /// The event behind which a named object stands now.

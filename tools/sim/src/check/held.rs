@@ -43,6 +43,12 @@ impl Enlisted {
         self.clear();
     }
 
+    /// Whether links may be lost without their clients' knowledge.
+    #[must_use]
+    pub const fn is_off(&self) -> bool {
+        self.off
+    }
+
     /// Checks a message that came from a queue.
     ///
     /// # Errors

@@ -159,7 +159,17 @@ fn die_after_checkpoint(world: &mut World) -> Result<(), Violation> {
     let is_written = broker.disk_idle().is_ok();
     let (engine, reader) = broker.member();
     if is_written
-        && engine.copy_state().is_some_and(|copy| machine.store(copy, reader, vote, &cluster.config).is_ok())
+        && engine.copy_state().is_some_and(|copy| {
+            super::store_state(
+                &machine.disk,
+                &cluster.config.setup(machine.member),
+                machine.member,
+                vote,
+                copy,
+                reader,
+            )
+            .is_ok()
+        })
     {
         world.disk = machine.disk.clone();
     }

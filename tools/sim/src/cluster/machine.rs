@@ -2,10 +2,11 @@
 
 use crate::broker::{Broker, Config, Sabotage};
 use crate::check::Violation;
+use crate::faults::after_death;
 use crate::random::Random;
 use postroad_cluster::{Fault, Group, MemberId, Packet, TICK_MS, Vote};
 use postroad_durable::member::{StateCopy, StateError, StateWriter};
-use postroad_durable::{DurableError, OpenError, OpenedFollower};
+use postroad_durable::{DurableError, OpenError, OpenedFollower, Setup};
 use postroad_journal::{Error, MemDisk, Reader, Work};
 use std::sync::Arc;
 
@@ -93,7 +94,7 @@ impl Machine {
     /// The process dies, with loss of power or without.
     pub(super) fn die(&mut self, random: &mut Random) {
         self.role = Role::Down;
-        self.disk = if random.one_in(4) { self.disk.kill() } else { self.disk.crash(random.bits()) };
+        self.disk = after_death(&self.disk, random);
     }
 
     pub(super) fn receive(&mut self, now: u64, from: MemberId, bytes: &bytes::Bytes) -> Result<(), Fault> {
@@ -138,26 +139,26 @@ impl Machine {
             _ => Ok(Vec::new()),
         }
     }
+}
 
-    /// Writes a state into the folder.
-    pub(super) fn store(
-        &self,
-        mut copy: StateCopy,
-        from: &Reader,
-        vote: Vote,
-        config: &Config,
-    ) -> Result<(), StateError> {
-        let setup = config.setup(self.member);
-        let mut writer = StateWriter::open(Arc::new(self.disk.clone()), setup.journal, setup.seed, vote)?;
-        let read = |wanted: &[_]| {
-            let loaded = postroad_durable::read_messages(from, wanted);
-            loaded.iter().all(|read| read.bytes.is_ok()).then_some(loaded)
-        };
-        while let Some(piece) = copy.next(read)? {
-            writer.write(&piece)?;
-        }
-        writer.finish(&copy.end(self.member)).map(drop)
+/// Writes the state that another member has copied into a member's folder.
+pub(crate) fn store_state(
+    disk: &MemDisk,
+    setup: &Setup,
+    member: MemberId,
+    vote: Vote,
+    mut copy: StateCopy,
+    from: &Reader,
+) -> Result<(), StateError> {
+    let mut writer = StateWriter::open(Arc::new(disk.clone()), setup.journal.clone(), setup.seed, vote)?;
+    let read = |wanted: &[_]| {
+        let loaded = postroad_durable::read_messages(from, wanted);
+        loaded.iter().all(|read| read.bytes.is_ok()).then_some(loaded)
+    };
+    while let Some(piece) = copy.next(read)? {
+        writer.write(&piece)?;
     }
+    writer.finish(&copy.end(member)).map(drop)
 }
 
 /// A turn of a follower, and of its disk.

@@ -14,6 +14,8 @@ pub(crate) mod faults;
 mod machine;
 pub(crate) mod same;
 
+pub(crate) use machine::store_state;
+
 use crate::broker::{Config, Sabotage, Term};
 use crate::check::Violation;
 use crate::random::Random;
@@ -175,7 +177,8 @@ impl Cluster {
         machine.role = match std::mem::take(&mut machine.role) {
             Role::Fetches(vote, Some((of, copy))) if of == term && copy.index() <= safe => {
                 self.homes.insert(machine.member, at);
-                let stored = machine.store(*copy, reader, vote, &self.config);
+                let setup = self.config.setup(machine.member);
+                let stored = store_state(&machine.disk, &setup, machine.member, vote, *copy, reader);
                 self.notes.push(format!("member {} gets the state: {stored:?}", machine.member));
                 return machine.die(&mut self.random);
             }

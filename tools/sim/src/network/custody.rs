@@ -85,9 +85,9 @@ impl Account {
         }
     }
 
-    /// The number of messages that were ever stored here.
-    pub(super) fn arrivals(&self) -> u64 {
-        self.arrived.len() as u64
+    /// The messages that were ever stored here.
+    pub(super) fn arrived(&self) -> impl Iterator<Item = u64> {
+        self.arrived.keys().copied()
     }
 
     /// The messages in the stores that have such names.
@@ -245,7 +245,7 @@ impl Account {
 
 /// Checks a step of one broker, and enters it in its account. After a restore the neighbours' records no longer agree.
 pub(super) fn check_step(network: &mut Network, at: usize, payload: Vec<u8>) -> Result<(), Violation> {
-    let is_row = network.names != super::shares::NAMES;
+    let is_row = network.names == super::names(network.names.len());
     let Network { accounts, messages, restores, ledger, .. } = network;
     for record in accounts[at].add(payload)? {
         let own = &accounts[at];
@@ -253,7 +253,7 @@ pub(super) fn check_step(network: &mut Network, at: usize, payload: Vec<u8>) -> 
             Some(ledger) => own.enter(&record, ledger),
             None => own.check(&record)?,
         }
-        if is_row && ledger.is_none() && restores.is_empty() {
+        if is_row && restores.is_empty() {
             accounts[..at].last().map_or(Ok(()), |sender| own.check_taken(&record, sender))?;
             accounts.get(at + 1).map_or(Ok(()), |receiver| own.check_given(&record, receiver))?;
         }

@@ -27,19 +27,24 @@ const QUIET: u32 = 8;
 
 /// A whole history.
 pub(super) fn play(network: &mut Network, plan: &Plan) -> Result<(), Violation> {
+    let ends = match network.nodes.len() {
+        2 => vec![network.feature_random.index(2)],
+        brokers => vec![0, brokers - 1],
+    };
+    network.choose_leaves(plan, &ends);
     for at in 0..network.nodes.len() {
         network.start(at)?;
     }
     define(network)?;
     settle(network)?;
     while network.tally.operations < plan.operations {
-        something(network, plan)?;
+        something(network, plan, |network, _| operate(network))?;
     }
     heal(network)?;
     count(network)
 }
 
-pub(super) fn queue(name: &str) -> Request {
+pub(crate) fn queue(name: &str) -> Request {
     Request::PutQueue { name: name.into(), settings: QueueSettings::default(), force: false }
 }
 
@@ -86,10 +91,14 @@ fn define(network: &mut Network) -> Result<(), Violation> {
 }
 
 /// One small thing, as chance chooses.
-fn something(network: &mut Network, plan: &Plan) -> Result<(), Violation> {
+pub(super) fn something(
+    network: &mut Network,
+    plan: &Plan,
+    operate: fn(&mut Network, &Plan),
+) -> Result<(), Violation> {
     let at = network.random.index(network.nodes.len());
     match network.random.below(100) {
-        0..=19 => operate(network),
+        0..=19 => operate(network, plan),
         20..=34 => drop(network.carry_client(at)?),
         35..=59 => {
             let wire = network.random.index(network.wires.len());
@@ -160,9 +169,7 @@ pub(super) fn connect(network: &mut Network, at: usize) {
 /// Attaches a receiver for each queue, without credit.
 pub(super) fn read_all(client: &mut Client) {
     for (_, queue) in WAYS {
-        let place = Place::Queue(queue.to_owned());
-        let (presettled, second, from_oldest, no_local) = (false, false, false, false);
-        client.attach_receiver(Wanted { place, colour: None, presettled, second, from_oldest, no_local });
+        client.attach_receiver(Wanted::at(Place::Queue(queue.to_owned())));
     }
 }
 
@@ -170,6 +177,8 @@ pub(super) fn read_all(client: &mut Client) {
 fn strike(network: &mut Network, at: usize) -> Result<(), Violation> {
     let wire = network.random.index(network.wires.len());
     match network.random.below(13) {
+        // A restore loses messages and repeats others, which these checks do not allow.
+        10..=12 if network.deliveries.is_some() => {}
         10 => network.back_up(at),
         11..=12 => network.restore(at)?,
         0..=1 => network.kill(at),
@@ -310,17 +319,24 @@ fn count(network: &mut Network) -> Result<(), Violation> {
             return Err(Violation::new("once and in order", text));
         }
     }
+    // The client at the last broker has settled nothing.
+    let last = network.nodes.len() - 1;
+    check_nothing_left(network, |at, store| at == last && WAYS.iter().any(|(_, queue)| *queue == store))
+}
+
+/// All queues are empty, except those at a broker for which `is_held` is true.
+pub(super) fn check_nothing_left(
+    network: &mut Network,
+    is_held: impl Fn(usize, &str) -> bool,
+) -> Result<(), Violation> {
     let now = network.now;
-    for (node, name) in network.nodes.iter_mut().zip(network.names) {
+    for (at, (node, name)) in network.nodes.iter_mut().zip(network.names).enumerate() {
         let request = Request::ListStores { kind: StoreKind::Queue, after: None, limit: 100 };
         let Some(Ok(Response::Stores { items, .. })) = node.broker.as_mut().and_then(|b| b.ask(now, request))
         else {
             return Err(Violation::new("operators", format!("{name} does not list its queues")));
         };
-        // The client at the last broker has settled nothing.
-        let read =
-            |store: &str| Some(name) == network.names.last() && WAYS.iter().any(|(_, queue)| *queue == store);
-        if let Some(left) = items.iter().find(|store| store.depth > 0 && !read(&store.name)) {
+        if let Some(left) = items.iter().find(|store| store.depth > 0 && !is_held(at, &store.name)) {
             let text = format!("{name} still has {} messages in {}", left.depth, left.name);
             return Err(Violation::new("nothing is left", text));
         }

@@ -4,10 +4,13 @@
 //! `node` is a broker with its disk, `wire` a connection between two; `history` is what happens and what must come of it;
 //! `custody` checks every step; `copies` are restores from old copies, `sabotage` is bugs that must be found.
 //! `shares` is another network, with equal ways. `operators` is one whose brokers are renamed, replaced and retired, with a `ledger` of all messages.
+//! `branches` has hubs and leaves whose consumers move about, and `deliveries` checks what these get.
 
+mod branches;
 mod copies;
 mod custody;
-mod history;
+mod deliveries;
+pub(crate) mod history;
 mod ledger;
 pub(crate) mod node;
 mod operators;
@@ -21,9 +24,10 @@ use crate::client::{Client, Saw};
 use crate::end::End;
 use crate::line::Line;
 use crate::messages::Messages;
+use crate::profile::Feature;
 use crate::random::Random;
 use crate::run::{Outcome, Plan, caught};
-use crate::world::Tally;
+use crate::world::{Tally, short};
 use copies::Restore;
 use custody::Account;
 use history::WAYS;
@@ -55,6 +59,7 @@ struct Seat {
 #[derive(Debug)]
 struct Network {
     random: Random,
+    feature_random: Random,
     now: Now,
     names: &'static [&'static str],
     nodes: Vec<Node>,
@@ -73,6 +78,8 @@ struct Network {
     restores: Vec<Restore>,
     /// Present in histories of operators. Brokers may refuse requests and messages there.
     ledger: Option<ledger::Ledger>,
+    /// Present in histories of hubs and branches.
+    deliveries: Option<deliveries::Deliveries>,
     /// The answers to those operators.
     answers: Vec<Result<Response, Refusal>>,
     distortion: Distortion,
@@ -100,6 +107,12 @@ pub fn run_operators(plan: &Plan) -> Outcome {
     run_on(plan, operators::NAMES, operators::play)
 }
 
+/// The same for two hubs and three branches.
+#[must_use]
+pub fn run_branches(plan: &Plan) -> Outcome {
+    run_on(plan, branches::NAMES, branches::play)
+}
+
 type Play = fn(&mut Network, &Plan) -> Result<(), Violation>;
 
 fn run_on(plan: &Plan, names: &'static [&'static str], play: Play) -> Outcome {
@@ -109,10 +122,11 @@ fn run_on(plan: &Plan, names: &'static [&'static str], play: Play) -> Outcome {
 
 fn attempt(plan: &Plan, names: &'static [&'static str], play: Play, trace_lines: usize) -> Outcome {
     let mut random = Random::new(plan.seed);
-    let nodes: Vec<Node> = names.iter().map(|name| Node::new(name, plan.sabotage, &mut random)).collect();
+    let nodes: Vec<Node> = names.iter().map(|name| Node::new(name, plan, &mut random)).collect();
     let seats = names.iter().map(|_| Seat::default()).collect();
     let mut network = Network {
         random,
+        feature_random: Random::for_features(plan.seed),
         now: Now { wall: 1_000_000, mono: 0 },
         names,
         nodes,
@@ -120,11 +134,12 @@ fn attempt(plan: &Plan, names: &'static [&'static str], play: Play, trace_lines:
         copies: vec![None; names.len()],
         wires: Vec::new(),
         seats,
-        messages: Messages::default(),
+        messages: Messages::new(plan.sabotage),
         confirmed: Default::default(),
         received: Default::default(),
         restores: Vec::new(),
         ledger: None,
+        deliveries: None,
         answers: Vec::new(),
         distortion: Distortion::new(plan.sabotage),
         tally: Tally::default(),
@@ -137,7 +152,32 @@ fn attempt(plan: &Plan, names: &'static [&'static str], play: Play, trace_lines:
     Outcome { tally: network.tally, digest: network.digest, violation }
 }
 
+/// The records of a step, for a trace.
+fn describe_step(payload: &[u8]) -> String {
+    match postroad_record::decode_step(payload) {
+        Ok(records) => records.iter().map(short).collect::<Vec<_>>().join("; "),
+        Err(error) => error.to_string(),
+    }
+}
+
 impl Network {
+    /// Makes some of these brokers leaves, if the plan has that feature. No two of them may be linked.
+    fn choose_leaves(&mut self, plan: &Plan, candidates: &[usize]) {
+        if plan.profile.has(Feature::Leaves) {
+            for at in candidates {
+                self.nodes[*at].settings().leaf = !self.feature_random.one_in(3);
+            }
+        }
+        let leaves: Vec<_> = self
+            .nodes
+            .iter_mut()
+            .map(|node| node.settings())
+            .filter(|it| it.leaf)
+            .map(|it| it.name.clone())
+            .collect();
+        self.note(|| format!("leaves: {leaves:?}"));
+    }
+
     fn note(&mut self, line: impl FnOnce() -> String) {
         if self.trace_lines > 0 {
             if self.trace.len() == self.trace_lines {
@@ -202,6 +242,8 @@ impl Network {
         for payload in fresh {
             self.tally.steps += 1;
             self.mix(recovery::hash(&payload));
+            let name = self.names[at];
+            self.note(|| format!("{name} writes {}", describe_step(&payload)));
             custody::check_step(self, at, payload)?;
         }
         for (conn, mut effects) in ready {
@@ -305,6 +347,7 @@ impl Network {
         }
         while let Some(saw) = self.seats[at].live.as_mut().and_then(|(client, _)| client.poll()) {
             match saw {
+                saw if self.deliveries.is_some() => deliveries::observe(self, at, saw)?,
                 Saw::Confirmed { number, store } => self.confirmed(number, &store),
                 Saw::Refused { .. } if self.ledger.is_some() => {}
                 Saw::Refused { number } => {

@@ -1,8 +1,10 @@
 //! One of several brokers: its disk, and its life while it has one.
 
-use crate::broker::{Broker, Config, Input, Sabotage, Start};
+use crate::broker::{Broker, Config, Input, Start};
 use crate::check::Violation;
+use crate::faults::after_death;
 use crate::random::Random;
+use crate::run::Plan;
 use postroad_adapter_amqp::AdapterConfig;
 use postroad_durable::{ConnIds, Salvage};
 use postroad_journal::MemDisk;
@@ -27,20 +29,34 @@ impl Node {
     /// The broker has another name from its next start.
     pub(crate) fn rename(&mut self, name: &str) {
         name.clone_into(&mut self.config.settings.name);
-        self.adapter = Arc::new(AdapterConfig { broker: name.to_owned(), ..AdapterConfig::default() });
+        self.adapter = Arc::new(AdapterConfig { broker: name.to_owned(), ..(*self.adapter).clone() });
+    }
+
+    /// The settings of its next start.
+    pub(crate) const fn settings(&mut self) -> &mut BrokerSettings {
+        &mut self.config.settings
     }
 
     /// A broker with an empty disk that does not run yet.
-    pub(crate) fn new(name: &str, sabotage: Sabotage, random: &mut Random) -> Self {
-        let settings = BrokerSettings { name: name.to_owned(), ..BrokerSettings::default() };
+    pub(crate) fn new(name: &str, plan: &Plan, random: &mut Random) -> Self {
+        let compatibility = plan.profile.compatibility;
+        let settings = BrokerSettings {
+            name: name.to_owned(),
+            compatibility: Some(compatibility),
+            ..BrokerSettings::default()
+        };
         // Nothing that is on disk stays in memory, or all of it.
         let cache = if random.one_in(2) { 0 } else { settings.cache };
         let settings = BrokerSettings { cache, ..settings };
         let checkpoint_every = if random.one_in(3) { u64::MAX } else { random.range(30, 300) << 10 };
         Self {
             disk: MemDisk::new(),
-            config: Config { settings, checkpoint_every, sabotage, started: 0 },
-            adapter: Arc::new(AdapterConfig { broker: name.to_owned(), ..AdapterConfig::default() }),
+            config: Config { settings, checkpoint_every, sabotage: plan.sabotage, started: 0 },
+            adapter: Arc::new(AdapterConfig {
+                broker: name.to_owned(),
+                compatibility,
+                ..AdapterConfig::default()
+            }),
             broker: None,
             conns: ConnIds::default(),
         }
@@ -77,7 +93,7 @@ impl Node {
     /// The process dies, with loss of power or without.
     pub(crate) fn die(&mut self, random: &mut Random) {
         self.broker = None;
-        self.disk = if random.one_in(4) { self.disk.kill() } else { self.disk.crash(random.bits()) };
+        self.disk = after_death(&self.disk, random);
     }
 
     /// Something for the broker's next turns, if it runs.

@@ -38,11 +38,15 @@ struct Operator<'a> {
     was_replaced: [bool; SITES.end],
     has_join: bool,
     retired: Option<usize>,
+    /// The site that is a leaf. All others can become its hubs.
+    leaf: Option<usize>,
 }
 
 /// A whole history.
 pub(super) fn play(network: &mut Network, plan: &Plan) -> Result<(), Violation> {
     network.ledger = Some(Ledger::default());
+    network.choose_leaves(plan, &[SITES.start]);
+    let leaf = network.nodes.iter_mut().position(|node| node.settings().leaf);
     let names = NAMES.iter().map(|name| vec![(*name).to_owned()]).collect();
     let mut operator = Operator {
         network,
@@ -51,6 +55,7 @@ pub(super) fn play(network: &mut Network, plan: &Plan) -> Result<(), Violation> 
         was_replaced: [false; SITES.end],
         has_join: true,
         retired: None,
+        leaf,
     };
     operator.heal(6)?;
     let join =
@@ -163,15 +168,7 @@ impl Operator<'_> {
         let subscription = Place::Object("topic://news/#".into(), Some(format!("client-{at}")), "all".into());
         if let Some((client, _)) = &mut self.network.seats[at].live {
             for place in [subscription.clone(), Place::Queue(MAIL[at].into())] {
-                let (presettled, second, from_oldest, no_local) = (false, false, false, false);
-                client.attach_receiver(Wanted {
-                    place,
-                    colour: None,
-                    presettled,
-                    second,
-                    from_oldest,
-                    no_local,
-                });
+                client.attach_receiver(Wanted::at(place));
             }
         }
         settle(self.network)
@@ -185,7 +182,9 @@ impl Operator<'_> {
     }
 
     fn publish(&mut self, at: usize) -> Result<(), Violation> {
-        let owed = if self.has_heard[at] { self.sites() } else { vec![at] };
+        // A leaf leaves it to its hubs to know the subscriptions.
+        let has_heard = self.has_heard[at] && (self.leaf != Some(at) || self.has_heard.iter().all(|it| *it));
+        let owed = if has_heard { self.sites() } else { vec![at] };
         self.send(at, "topic://news/x", &owed, Kind::Publication)
     }
 
@@ -278,8 +277,17 @@ impl Operator<'_> {
         self.kill(at)?;
         let Network { ledger, accounts, .. } = &mut *self.network;
         ledger.get_or_insert_default().lose_disk(at, &accounts[at], &Account::default());
-        self.has_heard[at] = false;
+        self.forget_subscriptions(at);
         Ok(())
+    }
+
+    /// A site no longer knows the subscriptions of the others.
+    fn forget_subscriptions(&mut self, at: usize) {
+        self.has_heard[at] = false;
+        if let Some(leaf) = self.leaf.filter(|leaf| *leaf != at) {
+            let Network { ledger, accounts, .. } = &mut *self.network;
+            ledger.get_or_insert_default().lose_hub(leaf, &accounts[leaf]);
+        }
     }
 
     fn replace(&mut self, at: usize) -> Result<(), Violation> {
@@ -360,7 +368,7 @@ impl Operator<'_> {
             network.ledger.get_or_insert_default().lose_disk(at, &before, &network.accounts[at]);
             // A salvage that has lost the id yields a new broker.
             self.was_replaced[at] |= network.accounts[at].id != before.id;
-            self.has_heard[at] = false;
+            self.forget_subscriptions(at);
             self.has_join &= at != JOIN.0;
         }
         self.attach(at)
@@ -371,7 +379,7 @@ impl Operator<'_> {
         self.heal(8)?;
         let network = &mut *self.network;
         let name = self.names[if plan.sabotage == Sabotage::CopyAccepted { at } else { SPARE }].last();
-        network.nodes[SPARE] = Node::new(name.map_or("", String::as_str), plan.sabotage, &mut network.random);
+        network.nodes[SPARE] = Node::new(name.map_or("", String::as_str), plan, &mut network.random);
         (network.nodes[SPARE].disk, network.accounts[SPARE]) =
             (network.nodes[at].disk.copy(), network.accounts[at].clone());
         wait(network, 1)?;

@@ -24,8 +24,9 @@ pub(super) fn play(network: &mut Network, plan: &Plan) -> Result<(), Violation> 
         let open: Vec<usize> = BETWEEN.filter(|at| network.nodes[*at].broker.is_some()).collect();
         // A way that comes back joins in the middle of a round.
         send(network, BETWEEN.len() as u64)?;
-        let carried =
-            |network: &Network| open.iter().map(|at| network.accounts[*at].arrivals()).collect::<Vec<_>>();
+        let carried = |network: &Network| {
+            open.iter().map(|at| network.accounts[*at].arrived().count() as u64).collect::<Vec<_>>()
+        };
         let (before, count) = (carried(network), network.random.range(1, 40));
         send(network, count)?;
         let shares: Vec<u64> =
@@ -58,7 +59,15 @@ pub(super) fn play(network: &mut Network, plan: &Plan) -> Result<(), Violation> 
 }
 
 fn set_up(network: &mut Network, plan: &Plan) -> Result<(), Violation> {
+    network.choose_leaves(plan, &[0, LAST]);
     (0..NAMES.len()).try_for_each(|at| network.start(at))?;
+    // The hubs of leaves must be linked with each other. The routes over these links are longer.
+    if network.nodes.iter_mut().any(|node| node.settings().leaf) {
+        for from in BETWEEN {
+            let links = (from + 1..BETWEEN.end).map(|to| link(NAMES[to], 1));
+            links.for_each(|request| network.nodes[from].push(Input::Admin(Box::new(request))));
+        }
+    }
     for end in [0, LAST] {
         let cost = |at| if plan.sabotage == Sabotage::NeglectedRoute && at == BETWEEN.start { 2 } else { 1 };
         let requests = BETWEEN.map(|at| link(NAMES[at], cost(at))).chain(WAYS.map(|(_, name)| queue(name)));

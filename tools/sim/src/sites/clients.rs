@@ -22,7 +22,7 @@ const QUIET_MS: u64 = 3_000;
 pub(super) struct Ledger {
     next: u64,
     /// Messages are large, so that a standby soon lags by more than its leader has in memory.
-    is_heavy: bool,
+    pub(super) is_heavy: bool,
     /// Nothing is sent any more, and everything is consumed.
     pub(super) is_ending: bool,
     confirmed: BTreeSet<u64>,

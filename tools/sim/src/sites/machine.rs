@@ -4,14 +4,18 @@ use super::clients::Session;
 use crate::broker::Config;
 use crate::broker::Sabotage;
 use crate::check::Violation;
+use crate::cluster::store_state;
+use crate::faults::after_death;
 use crate::random::Random;
+use crate::run::Plan;
 use crate::world::Tally;
 use bytes::Bytes;
 use postroad_cluster::{Fault, Group, MemberId, Packet, Sites, Vote};
-use postroad_durable::member::{StateCopy, StateError, StateWriter, StoredEntries};
+use postroad_durable::member::{StateCopy, StateError, StoredEntries};
 use postroad_durable::{DurableEngine, DurableError, OpenedFollower, Reading, Setup, read_messages};
 use postroad_engine::{Engine, Now, Wanted};
 use postroad_journal::{BatchWriter, Checkpoint, Keeper, MemDisk, Options, Reader, Work};
+use postroad_model::compatibility::Compatibility;
 use postroad_model::settings::BrokerSettings;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -28,19 +32,41 @@ pub(super) const fn clocks(now: u64) -> Now {
     Now { wall: 1_000_000 + now, mono: now }
 }
 
-fn setup(now: u64, seed: u64) -> Setup {
-    let settings = BrokerSettings {
-        name: "sim".into(),
-        auto_create_queues: vec![">".into()],
-        cache: 2_000,
-        ..BrokerSettings::default()
-    };
-    let config =
-        Config { settings, checkpoint_every: 600_000, sabotage: Sabotage::None, started: clocks(now).wall };
-    let setup = config.setup(seed);
-    // A piece of a fetched state can have more than two megabytes.
-    let journal = Options { segment_size: 256 << 10, max_payload: 4 << 20, ..setup.journal };
-    Setup { twin: None, journal, ..setup }
+/// The binary and the configuration with which a machine starts.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Program {
+    pub(super) compatibility: Compatibility,
+    /// The highest record level that it knows.
+    pub(super) level: u8,
+    /// Bytes between checkpoints.
+    pub(super) checkpoint_every: u64,
+}
+
+impl Program {
+    pub(super) const fn of(plan: &Plan) -> Self {
+        Self {
+            compatibility: plan.profile.compatibility,
+            level: postroad_durable::LEVEL,
+            checkpoint_every: 600_000,
+        }
+    }
+
+    pub(super) fn setup(self, now: u64, seed: u64) -> Setup {
+        let Self { compatibility, level, checkpoint_every } = self;
+        let settings = BrokerSettings {
+            name: "sim".into(),
+            auto_create_queues: vec![">".into()],
+            compatibility: Some(compatibility),
+            cache: 2_000,
+            ..BrokerSettings::default()
+        };
+        let config =
+            Config { settings, checkpoint_every, sabotage: Sabotage::None, started: clocks(now).wall };
+        let setup = config.setup(seed);
+        // A piece of a fetched state can have more than two megabytes.
+        let journal = Options { segment_size: 256 << 10, max_payload: 4 << 20, ..setup.journal };
+        Setup { twin: None, journal, level, ..setup }
+    }
 }
 
 /// Does all of a journal's housekeeping, and gives the checkpoints that it has completed.
@@ -83,11 +109,12 @@ pub(super) struct Leader {
 #[derive(Debug)]
 pub(super) struct Machine {
     pub(super) site: usize,
+    pub(super) program: Program,
     pub(super) member: MemberId,
     /// The latest member whose state was stored at this address.
     pub(super) stored_as: Option<MemberId>,
     pub(super) role: Role,
-    disk: MemDisk,
+    pub(super) disk: MemDisk,
     /// The generation of its data, as of its last start.
     pub(super) generation: u64,
     /// The generation that it follows no more.
@@ -98,9 +125,10 @@ pub(super) struct Machine {
 }
 
 impl Machine {
-    pub(super) fn new(site: usize) -> Self {
+    pub(super) fn new(site: usize, program: Program) -> Self {
         Self {
             site,
+            program,
             member: 0,
             stored_as: None,
             role: Role::Joins,
@@ -116,7 +144,8 @@ impl Machine {
     /// Reads the folder of a process that is down.
     pub(super) fn read(&mut self, now: u64, seed: u64) -> Result<Reading, Violation> {
         self.disk = self.disk.kill();
-        let reading = postroad_durable::read(Arc::new(self.disk.clone()), setup(now, seed), |_| ());
+        let reading =
+            postroad_durable::read(Arc::new(self.disk.clone()), self.program.setup(now, seed), |_| ());
         reading.map_err(|error| {
             Violation::new("recovery", format!("member {} does not start: {error}", self.member))
         })
@@ -141,7 +170,7 @@ impl Machine {
     pub(super) fn die(&mut self, random: &mut Random) {
         if !matches!(self.role, Role::Joins | Role::Fenced) {
             self.role = Role::Down;
-            self.disk = if random.one_in(4) { self.disk.kill() } else { self.disk.crash(random.bits()) };
+            self.disk = after_death(&self.disk, random);
         }
     }
 
@@ -216,7 +245,7 @@ impl Machine {
             && let Role::Follows(opened) = std::mem::replace(&mut self.role, Role::Down)
         {
             let OpenedFollower { follower, writer, keeper, reader, .. } = *opened;
-            let mut engine = follower.lead(&setup(now, 0).broker, clocks(now).wall);
+            let mut engine = follower.lead(&self.program.setup(now, 0).broker, clocks(now).wall);
             let session = Session::open(&mut engine, now);
             engine.flush()?;
             let stored = BTreeMap::new();
@@ -274,33 +303,32 @@ impl Machine {
                 }
             }
             Role::Fetches(vote, ..) if vote != Vote::default() => Role::Down,
-            waits => {
-                leader.engine.admit(&address.to_string(), postroad_durable::LEVEL).map_or(waits, |member| {
-                    self.member = member;
-                    Role::Fetches(Vote::default(), 0, None)
-                })
-            }
+            waits => leader.engine.admit(&address.to_string(), self.program.level).map_or(waits, |member| {
+                self.member = member;
+                Role::Fetches(Vote::default(), 0, None)
+            }),
         };
         Ok(false)
     }
 
-    fn store(&mut self, mut copy: StateCopy, from: &Reader, vote: Vote) -> Result<(), StateError> {
-        let setup = setup(0, self.member);
-        let mut writer = StateWriter::open(Arc::new(self.disk.clone()), setup.journal, setup.seed, vote)?;
-        while let Some(piece) = copy.next(|wanted| Some(read_messages(from, wanted)))? {
-            writer.write(&piece)?;
-        }
+    fn store(&mut self, copy: StateCopy, from: &Reader, vote: Vote) -> Result<(), StateError> {
+        store_state(&self.disk, &self.program.setup(0, self.member), self.member, vote, copy, from)?;
         (self.stored_as, self.role) = (Some(self.member), Role::Down);
-        writer.finish(&copy.end(self.member)).map(drop)
+        Ok(())
+    }
+
+    /// The engine of a member that runs, and the reader of its journal.
+    pub(super) fn engine(&self) -> Option<(&Engine, &Reader)> {
+        match &self.role {
+            Role::Follows(opened) => Some((opened.follower.engine(), &opened.reader)),
+            Role::Leads(leader) => Some((leader.engine.engine(), &leader.reader)),
+            _ => None,
+        }
     }
 
     /// The hash of the state, unless the member is down or has counted other messages than its leader.
     pub(super) fn digest(&self) -> Option<u64> {
-        let (engine, reader): (&Engine, _) = match &self.role {
-            Role::Follows(opened) => (opened.follower.engine(), &opened.reader),
-            Role::Leads(leader) => (leader.engine.engine(), &leader.reader),
-            _ => return None,
-        };
+        let (engine, reader) = self.engine()?;
         let mut read =
             |wanted: &Wanted| read_messages(reader, std::slice::from_ref(wanted)).pop()?.bytes.ok();
         engine.miscount().is_none().then(|| engine.digest(&mut read))

@@ -16,6 +16,8 @@
 mod clients;
 mod machine;
 mod operator;
+#[cfg(test)]
+mod tests;
 
 use crate::broker::Sabotage;
 use crate::check::Violation;
@@ -24,7 +26,7 @@ use crate::run::{Outcome, Plan, caught};
 use crate::world::Tally;
 use bytes::Bytes;
 use clients::Ledger;
-use machine::{Machine, Role};
+use machine::{Machine, Program, Role};
 use postroad_cluster::{Fault, Group, MemberId, Packet, Replication, Sites, TICK_MS, Vote};
 use postroad_durable::DurableError;
 use std::collections::{BTreeMap, VecDeque};
@@ -54,6 +56,8 @@ struct World {
     lines: BTreeMap<(usize, usize), VecDeque<Sent>>,
     /// Milliseconds from one site to the other.
     delay: u64,
+    /// Milliseconds within a site.
+    local_delay: u64,
     /// For each site, the time until which its packets to the other one are lost.
     cut_until: [u64; 2],
     ledger: Ledger,
@@ -74,11 +78,7 @@ pub fn run(plan: &Plan) -> Outcome {
             world.strike();
             world.tick()?;
         }
-        world.heal()?;
-        world.ledger.is_ending = true;
-        world.wait("the queue is not drained", World::is_drained)?;
-        world.compare()?;
-        world.ledger.check_end()
+        world.finish()
     });
     let World { ledger, tally, trace, .. } = world;
     let tally = Tally { confirmed: ledger.confirmed(), delivered: ledger.deliveries, ..tally };
@@ -96,9 +96,10 @@ impl World {
             sabotage: plan.sabotage,
             replication: modes[usize::try_from(plan.seed / 2 % 3).unwrap_or(0)],
             now: 0,
-            machines: (0..2 * each).map(|at| Machine::new(at / each)).collect(),
+            machines: (0..2 * each).map(|at| Machine::new(at / each, Program::of(plan))).collect(),
             lines: BTreeMap::new(),
             delay: random.range(5, 150),
+            local_delay: 0,
             cut_until: [0; 2],
             ledger: Ledger::new(random.one_in(3)),
             operator: operator::Operator::default(),
@@ -106,6 +107,15 @@ impl World {
             trace: Vec::new(),
             random,
         }
+    }
+
+    /// Ends the faults, drains the queue, and checks the members and the ledger.
+    fn finish(&mut self) -> Result<(), Violation> {
+        self.heal()?;
+        self.ledger.is_ending = true;
+        self.wait("the queue is not drained", Self::is_drained)?;
+        self.compare()?;
+        self.ledger.check_end()
     }
 
     fn note(&mut self, text: &str) {
@@ -218,6 +228,9 @@ impl World {
         match machine.turn(self.now, sites, syncs, &mut self.tally) {
             Ok(()) => {}
             Err(DurableError::Deposed) => machine.die(&mut self.random),
+            Err(DurableError::Level(error)) => {
+                return Err(Violation::new("level", format!("machine {at}: {error}")));
+            }
             Err(error) => return Err(Violation::new("records", format!("machine {at}: {error}"))),
         }
         if machine.may_tell(self.now)
@@ -244,7 +257,7 @@ impl World {
             self.machines.iter().position(|it| it.member == packet.to && it.generation == machine.generation)
         };
         let Some(to) = known.or_else(caller).filter(|to| self.is_open(at, *to)) else { return };
-        let delay = if self.machines[to].site == machine.site { 0 } else { self.delay };
+        let delay = if self.machines[to].site == machine.site { self.local_delay } else { self.delay };
         let sent = Sent {
             due: self.now + delay,
             from: machine.member,

@@ -81,7 +81,7 @@ impl World {
         self.note(&fault);
     }
 
-    fn kill(&mut self, at: usize, until: u64) {
+    pub(super) fn kill(&mut self, at: usize, until: u64) {
         let machine = &mut self.machines[at];
         if machine.group().is_some() {
             machine.die(&mut self.random);
@@ -210,8 +210,8 @@ impl World {
         for at in std::mem::take(&mut self.operator.replaced) {
             let leftovers = self.machines[at].read(self.now, 0)?.leftovers(std::slice::from_ref(&fork));
             all.extend(leftovers.map_err(|error| Violation::new("listed", error.to_string()))?);
-            let Machine { site, stored_as, .. } = self.machines[at];
-            self.machines[at] = Machine::new(site);
+            let Machine { site, program, stored_as, .. } = self.machines[at];
+            self.machines[at] = Machine::new(site, program);
             self.machines[at].stored_as = stored_as;
         }
         let Some(newest) = all.into_iter().max_by_key(|it| (it.end.term, it.end.index)) else {

@@ -2,6 +2,7 @@
 //! only while nothing is under way, so that they are known for each message.
 
 mod play;
+mod virtual_topics;
 
 use crate::broker::Input;
 use crate::check::listeners::Heard;
@@ -11,6 +12,7 @@ use crate::client::{Client, Held, Place, Saw};
 use crate::line::Line;
 use crate::messages::Messages;
 use crate::network::node::Node;
+use crate::profile::Feature;
 use crate::random::Random;
 use crate::run::{Outcome, Plan, caught};
 use crate::world::Tally;
@@ -44,6 +46,7 @@ type Listener = (usize, usize);
 #[derive(Debug)]
 struct Hall {
     random: Random,
+    feature_random: Random,
     now: Now,
     node: Node,
     seats: [Option<(Client, Line)>; USERS.len()],
@@ -56,6 +59,8 @@ struct Hall {
     subscribed: BTreeSet<Listener>,
     /// The entries, each time from this message on.
     rights: Vec<(u64, Entries)>,
+    /// The queues of virtual topics, each with the first message that it is to have.
+    virtual_queues: BTreeMap<&'static str, u64>,
     /// Requests of operators that were answered.
     answered: u64,
     tally: Tally,
@@ -73,18 +78,23 @@ pub fn run(plan: &Plan) -> Outcome {
 
 fn attempt(plan: &Plan, trace_lines: usize) -> Outcome {
     let mut random = Random::new(plan.seed);
-    let node = Node::new("A", plan.sabotage, &mut random);
+    let mut node = Node::new("A", plan, &mut random);
+    if plan.profile.has(Feature::VirtualTopics) {
+        virtual_topics::configure(node.settings(), plan.sabotage);
+    }
     let mut hall = Hall {
         random,
+        feature_random: Random::for_features(plan.seed),
         now: Now { wall: 1_000_000, mono: 0 },
         node,
         seats: Default::default(),
-        messages: Messages::default(),
+        messages: Messages::new(plan.sabotage),
         publications: Vec::new(),
         confirmed: BTreeSet::new(),
         listeners: BTreeMap::new(),
         subscribed: BTreeSet::new(),
         rights: Vec::new(),
+        virtual_queues: BTreeMap::new(),
         answered: 0,
         tally: Tally::default(),
         digest: plan.seed,
@@ -161,7 +171,8 @@ impl Hall {
         let (fresh, ready) = (std::mem::take(&mut broker.fresh), std::mem::take(&mut broker.ready));
         for answer in std::mem::take(&mut broker.answers) {
             // What was deleted before the broker died is not there to be deleted again.
-            if let Some(refusal) = answer.err().filter(|refusal| refusal.code != Code::AuthorityNotFound) {
+            let is_gone = |code| matches!(code, Code::AuthorityNotFound | Code::UnknownQueue);
+            if let Some(refusal) = answer.err().filter(|refusal| !is_gone(refusal.code)) {
                 return Err(Violation::new("definitions", refusal.to_string()));
             }
             self.answered += 1;

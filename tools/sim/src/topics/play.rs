@@ -1,11 +1,12 @@
 //! What happens: users publish and subscribe, rights change, the broker dies; then all subscriptions are read to their ends.
 
-use super::{FILTERS, Hall, Publication, TOPICS, USERS};
+use super::{FILTERS, Hall, Publication, TOPICS, USERS, virtual_topics};
 use crate::broker::Input;
 use crate::check::Violation;
 use crate::check::listeners::matches;
 use crate::check::rights::{OBJECTS, may};
 use crate::client::{Place, Wanted};
+use crate::profile::Feature;
 use crate::run::Plan;
 use postroad_amqp_codec::state::DeliveryState;
 use postroad_engine::admin::Request;
@@ -29,8 +30,12 @@ pub(super) fn play(hall: &mut Hall, plan: &Plan) -> Result<(), Violation> {
     let_them(hall, FOR_ALL, Some(all))?;
     while hall.tally.operations < plan.operations {
         something(hall, plan)?;
+        if plan.profile.has(Feature::VirtualTopics) && hall.feature_random.one_in(200) {
+            virtual_topics::change(hall)?;
+        }
     }
-    heal(hall)
+    heal(hall)?;
+    virtual_topics::check(hall)
 }
 
 fn entry(topic: &str, who: &str, allow: Vec<Right>, deny: Vec<Right>) -> AuthoritySettings {
@@ -112,9 +117,7 @@ fn listen(hall: &mut Hall, seat: usize, filter: usize, durable: bool) {
     if durable {
         hall.subscribed.insert((seat, filter));
     }
-    let wanted =
-        Wanted { place, colour: None, presettled: false, second: false, from_oldest: false, no_local: false };
-    client.attach_receiver(wanted);
+    client.attach_receiver(Wanted::at(place));
     client.credit(client.receivers.len() - 1, 20, false);
 }
 
@@ -145,7 +148,7 @@ fn publish(hall: &mut Hall, seat: usize) {
 }
 
 /// Asks for something until the broker has answered; it may die meanwhile.
-fn ask(hall: &mut Hall, request: &Request) -> Result<(), Violation> {
+pub(super) fn ask(hall: &mut Hall, request: &Request) -> Result<(), Violation> {
     loop {
         hall.revive()?;
         settle(hall)?;

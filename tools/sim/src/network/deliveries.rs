@@ -1,0 +1,133 @@
+//! What the consumers of queues that several brokers share may see:
+//!
+//! - **delivered**: each confirmed message reaches a consumer of its queue, and a publication one of each virtual topic's queue;
+//! - **once**: a message does not come again after its acknowledgement was confirmed;
+//! - **order of a key**: the messages of a group or an exclusive queue first come in the order of their entry broker (NET-1307).
+
+use super::Network;
+use crate::check::Violation;
+use crate::client::{Held, Place, Saw};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// A message that a client has sent.
+#[derive(Debug)]
+struct Sent {
+    /// The broker that took it from its client.
+    entry: usize,
+    /// The queues that are to get it.
+    queues: &'static [&'static str],
+    /// Its group, or a blank for an exclusive queue.
+    key: Option<String>,
+    is_confirmed: bool,
+}
+
+/// What the consumers of one queue have seen.
+#[derive(Debug, Default)]
+struct Queue {
+    delivered: BTreeSet<u64>,
+    /// Messages whose acknowledgement was confirmed.
+    consumed: BTreeSet<u64>,
+    /// The latest message of each key and entry broker.
+    latest: BTreeMap<(String, usize), u64>,
+}
+
+/// The knowledge of all clients.
+#[derive(Debug)]
+pub(super) struct Deliveries {
+    /// The compatibility value promises order through outages.
+    keeps_order: bool,
+    sent: BTreeMap<u64, Sent>,
+    queues: BTreeMap<String, Queue>,
+}
+
+impl Deliveries {
+    pub(super) const fn new(keeps_order: bool) -> Self {
+        Self { keeps_order, sent: BTreeMap::new(), queues: BTreeMap::new() }
+    }
+
+    pub(super) fn note_sent(
+        &mut self,
+        number: u64,
+        entry: usize,
+        queues: &'static [&'static str],
+        key: Option<String>,
+    ) {
+        self.sent.insert(number, Sent { entry, queues, key, is_confirmed: false });
+    }
+
+    pub(super) fn entry_of(&self, number: u64) -> Option<usize> {
+        self.sent.get(&number).map(|sent| sent.entry)
+    }
+
+    fn check_delivery(&mut self, name: &str, number: u64) -> Result<(), Violation> {
+        let Some(sent) = self.sent.get(&number).filter(|sent| sent.queues.contains(&name)) else {
+            return Err(Violation::new("content", format!("message {number} was not sent to {name}")));
+        };
+        let queue = self.queues.entry(name.to_owned()).or_default();
+        if queue.consumed.contains(&number) {
+            let text =
+                format!("message {number} of {name} comes again after its acknowledgement was confirmed");
+            return Err(Violation::new("once", text));
+        }
+        let is_first = queue.delivered.insert(number);
+        let Some(key) = sent.key.as_ref().filter(|_| is_first && self.keeps_order) else { return Ok(()) };
+        match queue.latest.insert((key.clone(), sent.entry), number) {
+            Some(later) if later > number => {
+                let text =
+                    format!("message {number} of {name} with key '{key}' comes behind message {later}");
+                Err(Violation::new("order of a key", text))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    pub(super) fn check_all_delivered(&self) -> Result<(), Violation> {
+        for (number, sent) in self.sent.iter().filter(|(_, sent)| sent.is_confirmed) {
+            let has =
+                |name: &str| self.queues.get(name).is_some_and(|queue| queue.delivered.contains(number));
+            if let Some(name) = sent.queues.iter().find(|name| !has(name)) {
+                let text = format!("message {number} was confirmed, and no consumer of {name} gets it");
+                return Err(Violation::new("delivered", text));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Takes in what the client at a broker has learned.
+pub(super) fn observe(network: &mut Network, at: usize, saw: Saw) -> Result<(), Violation> {
+    let broker = network.names[at];
+    let (Some(deliveries), Some((client, _))) = (&mut network.deliveries, &mut network.seats[at].live) else {
+        return Ok(());
+    };
+    match saw {
+        Saw::Confirmed { number, store } => {
+            deliveries.sent.entry(number).and_modify(|sent| sent.is_confirmed = true);
+            network.confirmed(number, &store);
+        }
+        // The broker takes back what reaches a link that is being detached, and no application sees it.
+        Saw::Delivered { link, .. } if client.is_leaving(link) => {}
+        Saw::Delivered { link, delivery, payload, .. } => {
+            let number =
+                network.messages.read(&payload).map_err(|text| Violation::new("content", text))?.number;
+            let Some(receiver) = client.receiver(link) else { return Ok(()) };
+            receiver.held.insert(delivery, Held { number, event: None });
+            let Place::Queue(name) = receiver.wanted.place.clone() else { return Ok(()) };
+            let checked = deliveries.check_delivery(&name, number);
+            network.tally.delivered += 1;
+            network.note(|| format!("a consumer of {name} at {broker} gets message {number}"));
+            checked?;
+        }
+        Saw::AckConfirmed { place: Place::Queue(name), held, .. } => {
+            deliveries.queues.entry(name).or_default().consumed.insert(held.number);
+        }
+        Saw::Refused { number } => {
+            return Err(Violation::new("sending", format!("message {number} is refused")));
+        }
+        Saw::Over | Saw::LinkGone { orderly: false, .. } => {
+            return Err(Violation::new("clients", format!("{broker} ends a connection or a link: {saw:?}")));
+        }
+        Saw::AckConfirmed { .. } | Saw::LinkGone { .. } | Saw::Ended { .. } => {}
+    }
+    Ok(())
+}
