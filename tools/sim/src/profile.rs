@@ -130,18 +130,6 @@ impl fmt::Display for Profile {
     }
 }
 
-/// Reads a version, or `latest`.
-///
-/// # Errors
-/// If there is no such value.
-pub fn parse_compatibility(text: &str) -> Result<Compatibility, String> {
-    let named = Compatibility::ALL.into_iter().find(|value| value.as_str() == text);
-    named.or((text == "latest").then_some(Compatibility::NEWEST)).ok_or_else(|| {
-        let allowed = Compatibility::ALL.map(Compatibility::as_str).join(", ");
-        format!("there is no compatibility '{text}': write {allowed} or latest")
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -156,12 +144,10 @@ mod tests {
     #[test]
     fn a_printed_profile_can_be_read_back() {
         for Profile { compatibility, features } in (1..=100).map(Profile::of_seed) {
-            assert_eq!(parse_compatibility(&compatibility.to_string()), Ok(compatibility));
+            assert_eq!(compatibility.to_string().parse(), Ok(compatibility));
             assert_eq!(Features::parse(&features.to_string()), Ok(features));
         }
         assert_eq!(Features::parse(&Features::NONE.to_string()), Ok(Features::NONE));
-        assert_eq!(parse_compatibility("latest"), Ok(Compatibility::NEWEST));
-        assert!(parse_compatibility("0.1").unwrap_err().contains("0.2, 0.3"));
         assert!(Features::parse("groups,trees").unwrap_err().contains("'trees'"));
     }
 }

@@ -3,7 +3,7 @@
 
 use postroad_model::compatibility::Compatibility;
 use postroad_sim::broker::Sabotage;
-use postroad_sim::profile::{Features, Profile, parse_compatibility};
+use postroad_sim::profile::{Features, Profile};
 use postroad_sim::run::{Outcome, Plan, run, run_cluster};
 use postroad_sim::{network, sites, topics};
 use std::process::ExitCode;
@@ -151,7 +151,9 @@ fn read(mut words: impl Iterator<Item = String>) -> Result<Arguments, String> {
             "--runs" => arguments.runs = number()?,
             "--trace" => arguments.trace = usize::try_from(number()?).unwrap_or(60),
             "--compatibility" => {
-                arguments.compatibility = Some(parse_compatibility(&words.next().unwrap_or_default())?);
+                let value = words.next().unwrap_or_default();
+                let parsed = value.parse().map_err(|advice| format!("{word} can't be '{value}': {advice}"));
+                arguments.compatibility = Some(parsed?);
             }
             "--features" => arguments.features = Some(Features::parse(&words.next().unwrap_or_default())?),
             "--branches" => arguments.run = network::run_branches,
