@@ -1,5 +1,9 @@
 //! The broker behind the tests of every protocol adapter: the real engine, with a disk in memory that syncs when a test says so.
-//! It must never know a protocol.
+//!
+//! A test with one connection calls [`Broker::exchange`]. One with several gives commands to [`Broker::handle`], runs [`Broker::work`],
+//! and passes [`Broker::take_effects`] to its adapters. [`Broker::restart`] is a crash that loses the steps that were not synced.
+//!
+//! This crate must never know a protocol: clients and their frames stay in each adapter's tests.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use postroad_adapter::ProtocolAdapter;
