@@ -353,6 +353,14 @@ fn hubs_and_branches_deliver_each_message_once_and_in_order() {
     assert!(confirmed > 60, "only {confirmed} messages were confirmed");
 }
 
+/// Two routes wait at different messages, and the cache holds neither. Loading one must not evict the other again and again.
+#[test]
+fn routes_that_wait_do_not_reload_their_messages_for_ever() {
+    let features = Features::NONE.with(Feature::Policies).with(Feature::Groups);
+    let profile = Profile { compatibility: Compatibility::V0_4, features };
+    passes(network::run_branches, Plan { seed: 75, profile, operations: 250, ..PLAN });
+}
+
 #[test]
 fn bugs_of_hubs_and_branches_are_found() {
     let bugs = [

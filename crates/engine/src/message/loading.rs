@@ -169,8 +169,29 @@ impl Broker {
         if self.reads.loading.pins.is_empty() {
             return;
         }
-        for body in self.reads.loading.pins.remove(&task).unwrap_or_default() {
+        let mut pins = self.reads.loading.pins.remove(&task).unwrap_or_default();
+        let released = pins.len().saturating_sub(self.pins_to_keep(task));
+        for body in pins.drain(..released) {
             self.storage.state.bodies.unpin(body);
+        }
+        if !pins.is_empty() {
+            self.reads.loading.pins.insert(task, pins);
+        }
+    }
+
+    /// The number of its latest messages that a task keeps in memory while it waits for a further one.
+    ///
+    /// Each route of a queue with owners can wait at another message, and dispatch looks at all of these in one turn. With a full
+    /// cache, loading one would otherwise evict the others without end.
+    fn pins_to_keep(&self, task: Task) -> usize {
+        let Task::Dispatch(key) = task else { return 0 };
+        match self.storage.state.store(key).and_then(|store| store.queue()) {
+            Some(queue)
+                if queue.routes.owners.is_some() && self.reads.loading.lacking.contains_key(&task) =>
+            {
+                queue.routes.all.len()
+            }
+            _ => 0,
         }
     }
 
