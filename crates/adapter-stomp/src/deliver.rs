@@ -2,13 +2,14 @@
 
 use crate::adapter::{Adapter, Progress};
 use crate::fault::{Fault, is_cleared, is_set};
-use crate::message::fill;
+use crate::message::{SENDERS_ID, fill};
 use crate::receipts::{Answer, MAX_NAME};
 use crate::subscribe::{Mode, Subscription, Subscriptions};
 use postroad_adapter::{Draft, id_text, schedule};
 use postroad_engine_api::{Command, Delivery, LinkNo, Settlement, TxnNo};
 use postroad_model::compatibility::Behaviour;
 use postroad_stomp::{Frame, Version};
+use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
@@ -21,7 +22,8 @@ impl Adapter {
             return;
         }
         let mut draft = Draft::of(&delivery.message);
-        let number = format!("ack:{}:{}", delivery.link.0, delivery.tag);
+        let number =
+            format!("ack:{}:{}:{:x}-{:x}", delivery.link.0, delivery.tag, self.config.seed, self.conn.0);
         // Versions before 1.2 acknowledge by the message-id, so it must come back as it is, and look like no number.
         let is_usable =
             |id: &String| id.len() <= MAX_NAME && !id.contains(char::is_control) && delivery_of(id).is_none();
@@ -29,13 +31,21 @@ impl Adapter {
         if schedule::is_repeated(&delivery.message) {
             id = id.map(|id| format!("{id}:{}", delivery.event));
         }
+        // They name a delivery by it: version 1.1 within its subscription, and 1.0 within the connection.
+        let scope = (self.version == Version::V11).then_some(delivery.link);
+        let is_taken = |id: &String| {
+            self.version != Version::V12
+                && matches!(subscription.mode, Mode::Cumulative | Mode::Single)
+                && deliveries_with(&self.subscriptions.by_message, id, scope).next().is_some()
+        };
+        let replaced = id.take_if(|id| is_taken(id));
         let id = id.filter(is_usable);
-        let unique = || format!("{number}:{:x}-{:x}", self.config.seed, self.conn.0);
         let destination = subscription.destination_of(delivery, self.names.is_activemq());
         let mut frame = Frame::new("MESSAGE")
             .with("subscription", &subscription.id)
             .with("destination", destination)
-            .with("message-id", id.clone().unwrap_or_else(unique));
+            .with("message-id", id.as_ref().unwrap_or(&number));
+        frame.headers.extend(replaced.map(|id| (SENDERS_ID.to_owned(), id)));
         subscription.delivered += 1;
         if matches!(subscription.mode, Mode::Cumulative | Mode::Single) {
             let id = id.map(Arc::<str>::from);
@@ -64,9 +74,7 @@ impl Adapter {
     pub(crate) fn on_ack(&mut self, frame: &Frame, commands: &mut Vec<Command>) -> Result<Progress, Fault> {
         let txn = self.sending.transaction_of(frame)?;
         let id = frame.header("id").or_else(|| frame.header("message-id")).ok_or(Fault::Missing("id"))?;
-        let Some((link, last)) =
-            delivery_of(id).or_else(|| self.subscriptions.delivery_with(id, frame.header("subscription")))
-        else {
+        let Some((link, last)) = self.delivery_named(id, frame.header("subscription"))? else {
             // It may be finished, or have gone back with its subscription.
             if !std::mem::replace(&mut self.subscriptions.is_reported, true) {
                 let (peer, client) = (&self.peer_address, &self.client);
@@ -101,30 +109,51 @@ impl Adapter {
         self.receipts.has_unconfirmed |= !confirm;
         Ok(if confirm { Progress::Asked(Answer::Delivery(link, last)) } else { Progress::Done })
     }
+
+    /// The delivery that an ACK or NACK names. Each connection numbers its deliveries anew, so one of another connection names none.
+    fn delivery_named(&self, id: &str, subscription: Option<&str>) -> Result<Option<(LinkNo, u64)>, Fault> {
+        if let Some((link, tag, connection)) = delivery_of(id) {
+            let is_own =
+                connection.is_none_or(|it| it == format!("{:x}-{:x}", self.config.seed, self.conn.0));
+            return Ok(is_own.then_some((link, tag)));
+        }
+        let scope = match subscription.map(|name| self.subscriptions.link_of(name)) {
+            Some(None) => return Ok(None),
+            scope => scope.flatten(),
+        };
+        let mut found = deliveries_with(&self.subscriptions.by_message, id, scope);
+        match (found.next(), found.next()) {
+            (only, None) => Ok(only),
+            _ if self.version == Version::V12 => Err(Fault::value(
+                "id",
+                id,
+                "several messages have this message-id: send the header 'ack' of the MESSAGE",
+            )),
+            _ => Err(Fault::Missing("subscription")),
+        }
+    }
 }
 
-/// The link and the number in an `ack` header.
-fn delivery_of(text: &str) -> Option<(LinkNo, u64)> {
-    let (link, tag) = text.strip_prefix("ack:")?.split_once(':')?;
-    // As a message-id it has a third part, which makes it unique.
-    Some((LinkNo(link.parse().ok()?), tag.split(':').next()?.parse().ok()?))
+/// The link, the number and the connection in an `ack` header.
+fn delivery_of(text: &str) -> Option<(LinkNo, u64, Option<&str>)> {
+    let mut parts = text.strip_prefix("ack:")?.splitn(3, ':');
+    Some((LinkNo(parts.next()?.parse().ok()?), parts.next()?.parse().ok()?, parts.next()))
+}
+
+/// The deliveries without an outcome that have this message-id, on one link or on all.
+fn deliveries_with<'a>(
+    by_message: &'a BTreeSet<(Arc<str>, LinkNo, u64)>,
+    id: &str,
+    link: Option<LinkNo>,
+) -> impl Iterator<Item = (LinkNo, u64)> + use<'a> {
+    let id = Arc::<str>::from(id);
+    let (lowest, highest) = (link.unwrap_or(LinkNo(0)), link.unwrap_or(LinkNo(u32::MAX)));
+    by_message
+        .range((Arc::clone(&id), lowest, 0)..=(id, highest, u64::MAX))
+        .map(|&(_, link, tag)| (link, tag))
 }
 
 impl Subscriptions {
-    /// The oldest delivery without an outcome that has this message-id.
-    fn delivery_with(&self, id: &str, subscription: Option<&str>) -> Option<(LinkNo, u64)> {
-        let id = Arc::<str>::from(id);
-        let within = |lowest, highest| {
-            let mut found =
-                self.by_message.range((Arc::clone(&id), lowest, 0)..=(Arc::clone(&id), highest, u64::MAX));
-            found.next().map(|&(_, link, tag)| (link, tag))
-        };
-        match subscription {
-            Some(name) => self.link_of(name).and_then(|link| within(link, link)),
-            None => within(LinkNo(0), LinkNo(u32::MAX)),
-        }
-    }
-
     /// Gives the open deliveries in a range their outcome.
     fn settle(
         &mut self,

@@ -14,9 +14,12 @@ use postroad_stomp::Frame;
 const REPLY_TO: &str = "x-opt-stomp-reply-to";
 /// The header of the first message of a group that a consumer gets (QU-11).
 const BEGINS_GROUP: &str = "JMSXGroupFirstForConsumer";
+/// The header with the sender's message-id, if another unacknowledged message has the same one (STOMP-16).
+pub(crate) const SENDERS_ID: &str = "postroad-message-id";
 
 /// Headers that say something of the frame, or have a field of their own. All others are properties.
-const OWN: [&str; 20] = [
+const OWN: [&str; 21] = [
+    SENDERS_ID,
     BEGINS_GROUP,
     "postroad-sender",
     "destination",
