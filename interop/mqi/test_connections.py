@@ -104,6 +104,15 @@ def test_a_lost_connection_is_reported(fragile, connect):
         get(queue)
 
 
+def test_a_crash_is_no_backout(fragile, connect):
+    queue = ibmmq.Queue(connect(fragile), "Q", IN | OUT)
+    put(queue, b"kept", Persistence=1)
+    get(queue, C.MQGMO_SYNCPOINT)
+    fragile.restart()
+    body, descriptor = get(ibmmq.Queue(connect(fragile), "Q", IN), wait=PATIENCE_MS)
+    assert (body, descriptor.BackoutCount) == (b"kept", 0)
+
+
 def test_reconnection_reopens_handles_and_backs_out(fragile, connect):
     manager = connect(fragile, options=C.MQCNO_RECONNECT)
     queue = ibmmq.Queue(manager, "Q", IN | OUT | mq.BROWSE)

@@ -74,6 +74,8 @@ pub struct Adapter {
     /// Messages with the `user-id` of somebody else are refused.
     checks_user_ids: bool,
     pub(crate) names: Names,
+    /// Whether the client is Postroad's MQI library.
+    pub(crate) is_mqi: bool,
     pub(crate) warnings: Warnings,
     /// The client id, once it has opened.
     pub(crate) client: String,
@@ -129,6 +131,7 @@ impl Adapter {
             checks_user_ids: false,
             warnings: Warnings::default(),
             names: Names::default(),
+            is_mqi: false,
             client: String::new(),
             sole: false,
             is_admitted: false,

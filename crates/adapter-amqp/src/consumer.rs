@@ -251,7 +251,11 @@ impl Adapter {
         let id = link.id;
         let Some((consumer, _)) = link.consumer_mut() else { return };
         self.scratch.clear();
-        let from = deliver::write_front(delivery, &self.config, &mut self.latest_section, &mut self.scratch);
+        // Applications of ActiveMQ and IBM MQ take the count for attempts that they have made themselves (AK-10).
+        let counts_failures = self.names.is_activemq() || self.is_mqi;
+        let count = if counts_failures { delivery.failed_attempts } else { delivery.delivery_count };
+        let from =
+            deliver::write_front(delivery, count, &self.config, &mut self.latest_section, &mut self.scratch);
         let head = Sent {
             tag: DeliveryTag::from_number(delivery.tag),
             settled: delivery.settled,

@@ -112,11 +112,12 @@ fn names(added: &Annotations) -> [Option<&str>; 4] {
 /// Writes what stands before the stored bytes of a delivery, and says from which offset on these follow.
 pub(crate) fn write_front(
     delivery: &Delivery,
+    delivery_count: u32,
     config: &AdapterConfig,
     latest: &mut LatestSection,
     out: &mut Vec<u8>,
 ) -> usize {
-    write_header(delivery, out);
+    write_header(delivery, delivery_count, out);
     let message = &delivery.message;
     let merged = latest.write(&delivery.annotations, message.annotations(), out)
         || write_annotations(&delivery.annotations, config, message.annotations(), out);
@@ -173,13 +174,13 @@ fn dead_letter_properties<'a>(
     })
 }
 
-fn write_header(delivery: &Delivery, out: &mut Vec<u8>) {
+fn write_header(delivery: &Delivery, delivery_count: u32, out: &mut Vec<u8>) {
     let header = Header {
         durable: delivery.durable,
         priority: delivery.priority,
         ttl: delivery.ttl_ms,
         first_acquirer: delivery.first_acquirer,
-        delivery_count: delivery.delivery_count,
+        delivery_count,
     };
     if header != Header::default() {
         header.encode(out);

@@ -44,6 +44,7 @@ impl Adapter {
         let product = open.properties.as_ref().and_then(|all| all.get("product")?.as_str());
         if product == Some("postroad-client") {
             self.names = Names::default();
+            self.is_mqi = open.container_id.starts_with("mqi-");
         }
     }
 

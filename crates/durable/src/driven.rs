@@ -94,6 +94,14 @@ impl Driven {
         self.engine.must_wait(now, command)
     }
 
+    /// As [`Engine::begin_stop`].
+    pub(crate) fn begin_stop(&mut self) {
+        if let Some(twin) = &mut self.twin {
+            twin.engine.begin_stop();
+        }
+        self.engine.begin_stop();
+    }
+
     /// As [`Engine::handle`].
     pub(crate) fn handle(&mut self, now: Now, command: Command) {
         if let Some(twin) = &mut self.twin {

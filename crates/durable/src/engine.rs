@@ -122,6 +122,11 @@ impl<R> DurableEngine<R> {
         self.engine.handle(now, Command::Disconnect { conn });
     }
 
+    /// As [`Engine::begin_stop`].
+    pub fn begin_stop(&mut self) {
+        self.engine.begin_stop();
+    }
+
     /// As [`Engine::must_wait`].
     #[inline]
     pub fn must_wait(&mut self, now: Now, command: &Command) -> bool {

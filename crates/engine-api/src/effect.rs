@@ -40,8 +40,10 @@ pub struct Delivery {
     pub priority: u8,
     /// Header: milliseconds of life left; `None` means no limit.
     pub ttl_ms: Option<u32>,
-    /// Header: earlier failed attempts (AK-4).
+    /// Header: earlier failed attempts (AK-4), and at least 1 if the message may have been sent before a restart (AK-10).
     pub delivery_count: u32,
+    /// The failed attempts alone, for clients that limit the attempts themselves.
+    pub failed_attempts: u32,
     /// Header: certainly no consumer had it before (AMQP part 3, section 3.2.1). False says nothing.
     pub first_acquirer: bool,
     /// Finished when sent.

@@ -93,6 +93,7 @@ impl Publications {
             priority: 4,
             ttl_ms: *ttl_ms,
             delivery_count: 0,
+            failed_attempts: 0,
             first_acquirer: true,
             settled: true,
             annotations: Annotations {

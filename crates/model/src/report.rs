@@ -27,6 +27,8 @@ const FLAGS: [(&str, &str, u32); 6] = [
 
 /// Set by the broker: the sender may not send to the reply-to, so nobody returns the message there.
 const NOT_RETURNED: u32 = 0x8000_0000;
+/// Set by the broker: a consumer may have had the message before a restart, at another broker or in another queue (AK-10).
+const MAYBE_SENT: u32 = 0x4000_0000;
 
 /// Which reports the sender of a message asked for. The number has the bits of IBM MQ's report options.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -95,6 +97,12 @@ impl ReportOptions {
         Self(bits & (Self::known() | NOT_RETURNED))
     }
 
+    /// The same for the bits that a peer broker sends, which may have all of a broker's marks.
+    #[must_use]
+    pub const fn from_peer(bits: u32) -> Self {
+        Self(bits & (Self::known() | NOT_RETURNED | MAYBE_SENT))
+    }
+
     /// The number.
     #[must_use]
     pub const fn bits(self) -> u32 {
@@ -138,6 +146,18 @@ impl ReportOptions {
     #[must_use]
     pub const fn not_returned(self) -> Self {
         Self(self.0 | NOT_RETURNED)
+    }
+
+    /// The same with or without the mark of a message that a consumer may have had before a restart.
+    #[must_use]
+    pub const fn with_maybe_sent(self, maybe_sent: bool) -> Self {
+        Self(if maybe_sent { self.0 | MAYBE_SENT } else { self.0 & !MAYBE_SENT })
+    }
+
+    /// Whether the message has that mark.
+    #[must_use]
+    pub const fn is_maybe_sent(self) -> bool {
+        self.0 & MAYBE_SENT != 0
     }
 
     /// What the broker has noted, for a copy that causes no reports.

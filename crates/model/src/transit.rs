@@ -50,7 +50,7 @@ pub struct Carried {
     pub report: ReportOptions,
     /// The name of its topic in the network, where the flow carries publications of many topics.
     pub topic: Option<String>,
-    /// Attempts to deliver it that have failed, as clients are told.
+    /// Its delivery count. See [`Carried::failed_attempts`].
     pub failed: u32,
     /// Those of them that count toward `max_delivery_attempts`.
     pub counted: u32,
@@ -58,6 +58,15 @@ pub struct Carried {
     pub known_by_id: bool,
     /// Why it is a dead letter (OW-21).
     pub failure: Option<Box<Failure>>,
+}
+
+impl Carried {
+    /// The attempts that have failed. A message that was only sent before a restart has a delivery count of 1, so that brokers before
+    /// 0.5 flag it as redelivered, and a mark in its `report`.
+    #[must_use]
+    pub fn failed_attempts(&self) -> u32 {
+        self.failed.saturating_sub(self.report.is_maybe_sent().into())
+    }
 }
 
 /// The part of a dead letter's header that means the same at every broker.

@@ -285,7 +285,7 @@ impl Memory {
             archived: fields.optional()?,
             transit: fields.raw()?.map(|bytes| self.transit(bytes)).transpose()?,
             interest_hops: fields.optional()?.unwrap_or_default(),
-            report: ReportOptions::from_bits(fields.optional()?.unwrap_or_default()),
+            report: ReportOptions::from_peer(fields.optional()?.unwrap_or_default()),
             topic: fields.optional()?,
             failed: fields.optional()?.unwrap_or_default(),
             counted: fields.optional()?.unwrap_or_default(),

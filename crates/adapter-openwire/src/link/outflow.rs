@@ -359,6 +359,7 @@ fn forwarded(
         priority,
         ttl_ms,
         delivery_count: carried.failed,
+        failed_attempts: carried.failed_attempts(),
         first_acquirer: false,
         settled: false,
         annotations: Annotations {

@@ -75,7 +75,7 @@ pub(crate) fn delivered(
         content,
         properties: marshalled_properties(delivery, is_utf8(UTF8_PROPERTIES), job),
         compressed,
-        redelivery_counter: i32::try_from(delivery.delivery_count).unwrap_or(i32::MAX),
+        redelivery_counter: i32::try_from(delivery.failed_attempts).unwrap_or(i32::MAX),
         user: properties.user_id.and_then(|user| String::from_utf8(user.into()).ok()),
         first_of_group: delivery.annotations.begins_group,
         ..Message::default()
@@ -164,7 +164,7 @@ fn marshalled_properties(delivery: &Delivery, is_utf8: bool, job: Option<String>
     if is_utf8 {
         entries.iter_mut().for_each(|(_, value)| value.use_standard_utf8());
     }
-    if delivery.delivery_count > 0
+    if delivery.failed_attempts > 0
         && let Some(ValueRef::Int(delay)) = annotation(stored, postroad_model::annotations::REDELIVERY_DELAY)
     {
         // Without it, ActiveMQ's client rejects a message unread whose count is above the client's own limit.

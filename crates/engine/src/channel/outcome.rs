@@ -78,7 +78,15 @@ impl Broker {
         let Attempts { failed, counted, after } = reader.attempts.get(&id).copied().unwrap_or_default();
         let (held, ahead) = (Tries { failed, counted }, u32::from(reader.counted_ahead.contains(&id)));
         let before = Tries { failed: failed.saturating_sub(ahead), counted };
-        let object = reader.who.object().and_then(|object| self.storage.state.objects.get(&object));
+        let object = reader.who.object().filter(|object| self.storage.state.objects.contains_key(object));
+        let on_disk =
+            self.storage.state.store(store).and_then(|s| s.log.get(id)).is_some_and(|e| e.on_disk());
+        let durable =
+            on_disk && object.is_some_and(|key| self.storage.state.objects[&key].settings.persistent);
+        let back = object.map_or(back, |key| {
+            self.storage.return_at_stop(back, Place::Object(key), id, durable && ahead == 0)
+        });
+        let object = object.map(|key| &self.storage.state.objects[&key]);
         // A subscription that ends with its consumer has no dead letters.
         let endless = RedeliverySettings { max_delivery_attempts: -1, ..RedeliverySettings::default() };
         let settings = object.map_or(&endless, |object| &object.settings.redelivery);
@@ -86,11 +94,8 @@ impl Broker {
         let limit = settings.max_delivery_attempts;
         let Tries { failed, counted } = tries;
         if let Some(object) = object.filter(|_| tries != held) {
-            let (place, persistent) = (Place::Object(object.key), object.settings.persistent);
-            let on_disk =
-                self.storage.state.store(store).and_then(|s| s.log.get(id)).is_some_and(|e| e.on_disk());
-            self.storage
-                .record(Record::Attempted { place, event: id, failed, counted }, persistent && on_disk);
+            let place = Place::Object(object.key);
+            self.storage.record(Record::Attempted { place, event: id, failed, counted }, durable);
         } else if tries != held
             && let Some(reader) = self.storage.state.readers.get_mut(key)
         {

@@ -127,7 +127,8 @@ impl State {
         let id = entry.event().id;
         let (message, added) = self.with_added(message, store, id, consumer.source);
         let Marks { failed, first, sent_before, marked } = self.marks(store, id, from);
-        let maybe_sent = id <= sent_before && entry.on_disk();
+        let maybe_sent =
+            (id <= sent_before && entry.on_disk()) || entry.event().report_options().is_maybe_sent();
         let delivery_count = failed.max(u32::from(maybe_sent));
         // Somebody may have had a dead letter before it was one, or a message at the broker that it came from.
         let moved = entry.event().extra.as_ref().is_some_and(|e| e.dead.is_some() || e.transit.is_some());
@@ -147,6 +148,7 @@ impl State {
             priority: entry.event().priority,
             ttl_ms: ttl_left(store, entry, self.now.wall),
             delivery_count,
+            failed_attempts: failed,
             first_acquirer: first && delivery_count == 0 && !moved,
             settled: consumer.presettled,
             annotations: self.annotations(store, entry.event(), from),

@@ -212,6 +212,7 @@ impl Broker {
                     priority: event.priority,
                     ttl_ms: (event.expires != 0).then_some(0),
                     delivery_count: 0,
+                    failed_attempts: 0,
                     first_acquirer: false,
                     settled: true,
                     annotations: Annotations::default(),

@@ -133,6 +133,7 @@ impl Broker {
             priority: entry.event().priority,
             ttl_ms: ttl_left(store, entry, self.storage.state.now.wall),
             delivery_count: entry.failed(),
+            failed_attempts: entry.failed(),
             first_acquirer: false,
             settled,
             annotations,

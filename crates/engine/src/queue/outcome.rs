@@ -86,10 +86,10 @@ impl Broker {
         let store = &self.storage.state.stores[key];
         let Some(entry) = store.log.get(id).filter(|entry| entry.hold() == Hold::Delivered) else { return };
         self.clients.remember_return(&self.storage.state, consumer, (key, id), back.action());
-        let queue = store.expect_queue();
-        let settings = &queue.settings.redelivery;
         let (held, on_disk) = (Tries { failed: entry.failed(), counted: entry.counted() }, entry.on_disk());
-        let ahead = u32::from(queue.counted_ahead.contains(&id));
+        let ahead = u32::from(store.expect_queue().counted_ahead.contains(&id));
+        let back = self.storage.return_at_stop(back, Place::Store(key), id, on_disk && ahead == 0);
+        let settings = &self.storage.state.stores[key].expect_queue().settings.redelivery;
         let before = Tries { failed: held.failed.saturating_sub(ahead), ..held };
         let (tries, fate) = before.after(back, settings, |failed| self.storage.state.chance(id, failed));
         let limit = settings.max_delivery_attempts;

@@ -37,6 +37,11 @@ impl Engine {
         }
     }
 
+    /// An orderly stop begins: connections that end from now on use up no delivery attempts (AK-10).
+    pub const fn begin_stop(&mut self) {
+        self.broker.storage.state.is_stopping = true;
+    }
+
     /// Makes what every broker has: its id and its dead-letter queue (DLQ-1). Call it once, after
     /// [`Engine::recovered`], with the time of this start; its records are a step. No other program reads the journal of a broker
     /// of its own, so that has the highest level.

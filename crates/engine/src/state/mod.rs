@@ -134,6 +134,8 @@ pub(crate) struct State {
     pub(crate) is_half_applied: bool,
     /// This start continues no clean stop.
     pub(crate) crashed: bool,
+    /// The broker is closing all connections for an orderly stop.
+    pub(crate) is_stopping: bool,
     /// Records up to this level may be written.
     pub(crate) level: u8,
     /// The journal has the record `UpgradedFrom0_2`.
@@ -201,6 +203,7 @@ impl State {
             disk_full: false,
             is_half_applied: false,
             crashed: false,
+            is_stopping: false,
             level: 0,
             is_upgraded_from_0_2: false,
             compatibility: Compatibility::default(),

@@ -3,10 +3,12 @@
 //! pace, so that this sync is over when they get there.
 
 use crate::channel::reader::Attempts;
+use crate::client::redelivery::Return;
 use crate::effect::Step;
 use crate::queue::Queue;
 use crate::storage::Storage;
 use crate::store::Store;
+use crate::store::event_log::Entry;
 use postroad_model::id::{EventId, StoreKey};
 use postroad_record::{Place, Record};
 
@@ -74,7 +76,34 @@ impl SentMarks {
     }
 }
 
+impl Store {
+    /// Whether a consumer may have had a queue's message before a restart. A transmission queue's own mark says nothing about consumers.
+    pub(crate) fn was_maybe_sent(&self, entry: &Entry) -> bool {
+        let is_marked = entry.event().id <= self.sent_before_start && entry.on_disk();
+        (is_marked && !self.is_transmission()) || entry.event().report_options().is_maybe_sent()
+    }
+}
+
 impl Storage {
+    /// How a delivery returns. A connection that the broker's own stop ends is no failed attempt: its deliveries are marked as a crash
+    /// would mark them. `is_kept`: the delivery is on disk, and was not counted ahead.
+    pub(crate) fn return_at_stop(
+        &mut self,
+        back: Return,
+        place: Place,
+        id: EventId,
+        is_kept: bool,
+    ) -> Return {
+        if !self.state.is_stopping || !matches!(back, Return::ConnectionLost { .. }) {
+            return back;
+        }
+        if !is_kept {
+            return Return::LinkEnded;
+        }
+        self.record(Record::Suspected { place, up_to: id }, true);
+        Return::Released
+    }
+
     /// Counts an attempt as failed on disk before it is made, where that is wanted; whether it did (AK-10).
     pub(crate) fn count_ahead(&mut self, place: Place, key: StoreKey, id: EventId) -> bool {
         let store = &mut self.state.stores[key];

@@ -362,7 +362,10 @@ impl EngineLoop {
                 Input::Command(command) => turn.handle(*command),
                 Input::Loaded(loaded) => turn.engine.loaded(now, loaded),
                 Input::Replaced => return Err(EngineLoopError::Member(postroad_cluster::Fault::Superseded)),
-                Input::Stop => self.shutdown = Shutdown::Closing { since: now.mono },
+                Input::Stop => {
+                    turn.engine.begin_stop();
+                    self.shutdown = Shutdown::Closing { since: now.mono };
+                }
             }
         }
         let commands_wait = self.intake.catch_up(&mut turn);

@@ -313,9 +313,10 @@ impl Broker {
     /// # Errors
     /// If the journal fails while the last batch is written.
     pub fn stop(self) -> Result<(), ServeError> {
+        // The engine learns of the stop before the connections that it ends.
+        self.engine.send(Input::Stop);
         // Receivers that are gone have ended already.
         let _ = self.stop.send(true);
-        self.engine.send(Input::Stop);
         for thread in in_order_of_end(self.threads, self.further) {
             if thread.join().is_err() {
                 return Err(ServeError::EngineGone);

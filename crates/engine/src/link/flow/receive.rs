@@ -314,7 +314,8 @@ impl Intake<'_> {
         }
         let addressed = is_addressed(&carried);
         let is_returning = self.target.is_none() && home::is_returning(&carried.path);
-        let (ttl, tries) = (message.ttl_ms, Tries { failed: carried.failed, counted: carried.counted });
+        let (ttl, tries) =
+            (message.ttl_ms, Tries { failed: carried.failed_attempts(), counted: carried.counted });
         let repeated = carried.topic.as_ref().filter(|_| addressed && self.target.is_some()).cloned();
         let mut event =
             arriving_event(&mut self.broker.storage.state, self.conn, store, message, carried, transit);

@@ -225,11 +225,11 @@ impl<'a> Giver<'a> {
             && !crate::store::dead_letter::is_of_peer(event);
         let origin = Some(if is_dead { store.own_origin(event) } else { store.origin_of(event) });
         let transit = Some(self.onward(extra));
-        // The sent mark of a transmission queue says nothing about consumers.
-        let may_be_seen = event.id <= store.sent_before_start && entry.on_disk() && !store.is_transmission();
-        let (failed, counted) = (entry.failed().max(u32::from(may_be_seen)), entry.counted());
+        let is_only_marked = entry.failed() == 0 && store.was_maybe_sent(entry);
+        let (failed, counted) = (entry.failed().max(u32::from(is_only_marked)), entry.counted());
+        let report = event.report_options().with_maybe_sent(is_only_marked);
         let mut carried = match extra {
-            None => Carried { origin, transit, failed, counted, ..Carried::default() },
+            None => Carried { origin, transit, report, failed, counted, ..Carried::default() },
             Some(extra) => Carried {
                 origin,
                 hops_left: extra.hops_left,
@@ -244,7 +244,7 @@ impl<'a> Giver<'a> {
                 transit,
                 interest_hops: extra.interest_hops,
                 topic: extra.topic.as_ref().map(ToString::to_string),
-                report: extra.report,
+                report,
                 failed,
                 counted,
                 known_by_id: extra.message_id.is_some()

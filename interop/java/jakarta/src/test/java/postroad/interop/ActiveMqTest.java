@@ -349,6 +349,7 @@ class ActiveMqTest extends ActiveMqBase {
     void failoverLosesNoSendAndStoresNoneTwiceThroughFiveKills() throws Exception {
         int total = IS_OLD ? 1_000 : 10_000;
         ActiveMQQueue queue = queue();
+        broker.put("queues", queue.getQueueName(), "{\"persist_count_before_delivery\": true}");
         ActiveMQQueue kept = queue();
         String url = "failover:(" + broker.openWireAddress() + ")?maxReconnectDelay=50";
         // It would hide a message that is stored twice.
