@@ -27,10 +27,10 @@ LEAVES = ["a.1", "a.2", "b.1", "b.2"]
 class Site:
     """A broker with both teams. With an odd seed, ours is allowed the whole broker and denied the other team's names."""
 
-    def __init__(self, make_broker, seed):
+    def __init__(self, make_broker, seed, **options):
         (self.dialect_port,) = free_ports(1)
         listener = f'[[listener]]\nprotocol = "amqp"\naddress = "127.0.0.1:{self.dialect_port}"\ndialect = "activemq"\n'
-        self.broker = make_broker(USERS + listener)
+        self.broker = make_broker(USERS + listener, **options)
         self.root, self.api = self.broker.api, Rest(self.broker.http_port)
         self.root.login, self.api.login = ("root", "p"), ("us", "p")
         self.entries = []
@@ -96,11 +96,12 @@ class Site:
         return [item | shared for item in items if THEIRS in json.dumps(item)]
 
 
-def requests_of(site, template, method, operation):
+def requests_of(site, template, method, operation, spellings=()):
     """Requests for one operation, with the names of both teams in its path, its query and its body."""
     stores = [queue["name"] for queue in site.root.must("GET", "queues")["items"] if queue["name"].startswith("$")]
     names = [f"{THEIRS}{rest}" for rest in ("", ".in", ".dead", ".join", ".alias", ".sub", "/log", "/#")]
     names += [*stores, "#", "$topics", f"{OURS}.in", f"{OURS}.gone", f"{OURS}/log"]
+    names = spellings or names
     numbers = [item["number"] for item in site.root.must("GET", "deleted")["items"]]
     choices = {"kind": ["queue", "channel"], "owner": ["global"], "number": [1, *numbers], "id": [1], "member": [1]}
     choices |= {"name": ["o"]} if "{channel}" in template else {}
@@ -127,7 +128,7 @@ def requests_of(site, template, method, operation):
         yield f"{path}?{urlencode(query)}", body
 
 
-def call_every_route(site):
+def call_every_route(site, at="", spellings=()):
     paths = site.root.must("GET", "openapi.json")["paths"]
     operations = [(path.removeprefix("/api/v1"), method.upper(), it) for path in paths for method, it in paths[path].items()]
     assert len(operations) > 130
@@ -137,8 +138,8 @@ def call_every_route(site):
             continue
         for client in site.broker.clients:
             client.pump()  # Heartbeats.
-        for path, body in requests_of(site, template, method, operation):
-            for prefix in ["", "/at/A"] if method == "GET" and site.views_broker and path.endswith("?") else [""]:
+        for path, body in requests_of(site, template, method, operation, spellings):
+            for prefix in ["", "/at/A"] if method == "GET" and site.views_broker and path.endswith("?") and not at else [at]:
                 answer = site.api.raw(method, f"/api/v1{prefix}{path}", body)
                 marker = DATA if THEIRS in f"{path}{body}" else THEIRS
                 assert answer.status < 500 and marker not in json.dumps(answer.body), (method, prefix, path, body, answer)
@@ -220,3 +221,66 @@ def test_a_team_has_its_own_names_and_nothing_else(make_broker, seed):
     for now, then in zip(site.their_state(), before, strict=True):
         assert now == then
     proves("AU-23")
+
+
+# Each spelling of the other team's queue and channel, a filter for all topics, and a queue of ours to move messages to.
+SPELLINGS = [f"{THEIRS}.in", f"/{THEIRS}.in", f"queue://{THEIRS}.in", f"{THEIRS}.in@A"]
+SPELLINGS += [f"{THEIRS}/log", f"/{THEIRS}//log/", "#", f"{OURS}.in"]
+
+
+def link_to(site, make_broker):
+    """Links the broker B to the site's, and the leaf L to B. All links let operators manage."""
+    peers, target = {}, site.broker
+    for name, role in (("B", ""), ("L", "leaf = true")):
+        guest = '[[user]]\nname = "guest"\npassword = "p"\ngroups = []\n'
+        peers[name] = peer = make_broker(USERS + guest, name=name, broker=role)
+        peer.api.login = ("root", "p")
+        (peer.folder / "password").write_text("a-link-password")
+        target.api.must("PUT", "users", name, body={"password": "a-link-password", "brokers": [name], "groups": ["admin"]})
+        # Messages and subscriptions stay where they are, so any change at the site is a request's.
+        settings = {"operators": "manage", "exclude": [{"kind": "queue", "match": ">"}, {"kind": "topic", "match": "#"}]}
+        target.api.must("PUT", "links", name, body={"to": name, "initiate": "never", **settings})
+        peer.link(target, auth={"user": name, "password_file": str(peer.folder / "password")}, **settings)
+        eventually(lambda peer=peer: peer.api.call("GET", "at", "A", "status").status, 200)
+        target = peer
+    return peers
+
+
+def use_what_was_granted_remotely(site):
+    listed = [queue["name"] for queue in site.api.must("GET", "at", "A", "queues")["items"]]
+    for leaf in LEAVES:
+        name = f"{OURS}.{leaf}"
+        assert (name in listed) == site.may("view", leaf), name
+        for spelling in (name, f"/{name}"):
+            responses = {
+                "send": site.api.call("POST", "at", "A", "messages", body={"to": name}),
+                "browse": site.api.call("GET", "at", "A", "queues", spelling, "browse"),
+                "manage": site.api.call("PATCH", "at", "A", "queues", spelling, body={"max_priority": 5}),
+            }
+            for right, response in responses.items():
+                if spelling == name or not site.may(right, leaf):
+                    assert response.status == (200 if site.may(right, leaf) else 403), (right, spelling, response)
+
+
+@pytest.mark.parametrize(("seed", "entry", "restricted_at"), [(1, "B", "entry"), (2, "L", "target")])
+def test_a_team_has_no_more_through_other_brokers(make_broker, seed, entry, restricted_at):
+    site = Site(make_broker, seed, broker='compatibility = "0.4"')
+    peer = link_to(site, make_broker)[entry]
+    # The site's broker does not know `guest`, so only the entries that travel with a request restrict it.
+    user = "guest" if restricted_at == "entry" else "us"
+    entries = [it for it in site.entries if it["who"] == "user:us"]
+    if restricted_at == "target":
+        entries = [{"allow": ["send", "receive", "browse", "view"]}, {"queue": ">", "allow": RIGHTS}, {"topic": THEIRS, "allow": RIGHTS}]
+    for team in (OURS, THEIRS):
+        peer.api.must("PUT", "topics", team, body={})
+    for number, it in enumerate(entries):
+        peer.api.must("PUT", "authorities", f"e{number}", body={**it, "who": f"user:{user}"})
+    site.api = Rest(peer.http_port)
+    site.api.login = (user, "p")
+    before = site.their_state()
+    if restricted_at != "entry":
+        use_what_was_granted_remotely(site)
+    call_every_route(site, "/at/A", SPELLINGS)
+    for now, then in zip(site.their_state(), before, strict=True):
+        assert now == then
+    proves("AU-27")

@@ -6,16 +6,19 @@
 //!
 //! This crate knows no passwords, and nothing of queues and topics but their names.
 
+mod grants;
 pub mod groups;
 mod policy;
 #[cfg(test)]
 mod tests;
 mod visibility;
 
+pub use grants::{Grants, ON_DESTINATIONS};
 pub use policy::{Catalog, Content, Policy, Resource, way_of_topic};
 pub use visibility::Visibility;
 
 use postroad_model::definition::{AuthoritySettings, Right};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The group whose members may do everything.
@@ -107,6 +110,23 @@ pub struct Entries {
     places: BTreeMap<String, On>,
     /// The names of the entries that deny something.
     denials: BTreeSet<String>,
+}
+
+/// Entries are written as a map from their names to their settings.
+impl Serialize for Entries {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_map(self.by_place.values().flatten())
+    }
+}
+
+impl<'de> Deserialize<'de> for Entries {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let mut entries = Self::default();
+        for (name, settings) in BTreeMap::<String, AuthoritySettings>::deserialize(deserializer)? {
+            entries.insert(&name, settings);
+        }
+        Ok(entries)
+    }
 }
 
 /// The answer to whether a person has a right, with the entry that decided.

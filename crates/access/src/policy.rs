@@ -1,6 +1,7 @@
 //! The access decision: may this person perform this action on this resource?
 
-use crate::{Entries, On, Person, Verdict, way_of_queue};
+use crate::grants::Copied;
+use crate::{Entries, Grants, On, Person, Verdict, way_of_queue};
 use postroad_model::definition::{BASE_TOPIC, Right};
 use postroad_model::name::MAX_NAME_BYTES;
 use postroad_topics::{DOTTED, below, has_wildcards, upwards};
@@ -58,12 +59,42 @@ pub struct Policy<'a, C> {
     pub catalog: &'a C,
     /// The person.
     pub person: Person<'a>,
+    /// For a user of another broker, its permissions there.
+    pub home: Option<&'a Grants>,
 }
 
 impl<C: Catalog> Policy<'_, C> {
     /// Decides, and names the deciding entry.
+    ///
+    /// A user of another broker needs the permission at both brokers (AU-27). One who has it there for the whole broker needs no entry
+    /// here, and only a `deny` stops it.
     #[must_use]
     pub fn decide(&self, right: Right, resource: Resource<'_>) -> Verdict {
+        let here = self.decide_here(right, resource);
+        let is_denied = !here.allowed && here.entry.is_some();
+        match self.at_home(|home| home.decide_here(right, resource)) {
+            Some(home) if !is_denied && !home.allowed => home,
+            Some(home) if !is_denied && !here.allowed && self.has_whole_home(right) => home,
+            _ => here,
+        }
+    }
+
+    fn at_home<T>(&self, evaluate: impl FnOnce(&Policy<'_, Copied<'_>>) -> T) -> Option<T> {
+        Some(self.home?.with_policy(&|queue| self.catalog.content_of(queue), None, evaluate))
+    }
+
+    fn has_whole_home(&self, right: Right) -> bool {
+        self.at_home(|home| home.decide_here(right, Resource::Broker).allowed) == Some(true)
+    }
+
+    /// Whether the person has a permission for the broker, and no entry denies it for any resource.
+    pub(crate) fn allows_all(&self, right: Right) -> bool {
+        self.decide(right, Resource::Broker).allowed
+            && self.any_denial(right).is_none()
+            && self.at_home(|home| home.any_denial(right)).flatten().is_none()
+    }
+
+    fn decide_here(&self, right: Right, resource: Resource<'_>) -> Verdict {
         match resource {
             Resource::Broker => self.entries.may(self.person, right, [On::Broker]),
             Resource::Queue(name) => self.for_queue(right, name),
@@ -80,6 +111,10 @@ impl<C: Catalog> Policy<'_, C> {
     /// Whether an entry allows an action on any resource.
     #[must_use]
     pub fn allows_any(&self, right: Right) -> bool {
+        self.at_home(|home| home.has_allowing_entry(right)).unwrap_or_else(|| self.has_allowing_entry(right))
+    }
+
+    fn has_allowing_entry(&self, right: Right) -> bool {
         self.entries
             .of(self.person)
             .any(|(.., entry)| entry.allow.contains(&right) && self.person.is(&entry.who))
@@ -117,7 +152,7 @@ impl<C: Catalog> Policy<'_, C> {
             return by_name;
         }
         match self.catalog.content_of(name) {
-            Some(Content::Topics(filter)) => self.decide(right, Resource::channel(&filter)),
+            Some(Content::Topics(filter)) => self.decide_here(right, Resource::channel(&filter)),
             Some(Content::Transmission) if !matches!(right, Right::View | Right::Send) => {
                 self.any_denial(right).unwrap_or_else(all_queues)
             }
@@ -131,6 +166,12 @@ impl<C: Catalog> Policy<'_, C> {
     /// One queue name or pattern for each part of a queue pattern that this person's entries can tell apart.
     #[must_use]
     pub fn queue_samples(&self, pattern: &str) -> Vec<String> {
+        let parts =
+            self.at_home(|home| home.queue_parts(pattern)).unwrap_or_else(|| vec![pattern.to_owned()]);
+        parts.iter().flat_map(|part| self.queue_parts(part)).collect()
+    }
+
+    fn queue_parts(&self, pattern: &str) -> Vec<String> {
         let parts = self.entries.of(self.person).filter_map(|(on, ..)| match on {
             On::Queue(entry) => intersection(pattern, entry),
             _ => None,

@@ -183,7 +183,7 @@ table! {
     (Vec<MatchView>, usize) = Response::Matches { items, total } => (items, total), {
         match_topic(topic: String, limit: usize) => Topic(TopicRequest::Match { topic, limit });
     }
-    Topology = Response::Network { brokers, links } => Topology { brokers, links }, {
+    Topology = Response::Network { brokers, links } => Topology { brokers, links, here: None }, {
         topology() => Network(NetworkRequest::Topology);
         sharing(queue: String) => Network(NetworkRequest::Sharing(queue));
     }
@@ -291,6 +291,9 @@ table! {
     }
     Option<Arc<postroad_access::Visibility>> = Response::Visibility(visibility) => visibility, {
         visibility(principal: String) => Visibility { principal };
+    }
+    Option<Arc<postroad_access::Grants>> = Response::Grants(grants) => grants, {
+        grants(principal: String) => Grants { principal };
     }
     () = Response::Done => (), {
         provide(kind: StoreKind, name: String) => Console(ConsoleRequest::Monitor(MonitorRequest::Provide { kind, name }));

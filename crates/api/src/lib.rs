@@ -43,7 +43,7 @@ pub use policies::{
     Declared, Discard, InheritedSettings, PoliciesConfigured, PolicyRequest, Proposal, Sources,
 };
 pub use request::{
-    ConsoleRequest, ObjectChange, ObjectQuery, Page, Request, Resend, RightOn, Selection, StoreKind,
+    ConsoleRequest, ObjectChange, ObjectQuery, Origin, Page, Request, Resend, RightOn, Selection, StoreKind,
 };
 pub use rest::{
     ClientRow, Concerns, ConfigDiff, Conflict, Digest, Invited, Items, MemberView, Missing, Port, Problem,

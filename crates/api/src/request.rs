@@ -124,6 +124,17 @@ pub enum ObjectChange {
     Detached,
 }
 
+/// Where a principal has logged in.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Origin {
+    /// At this broker.
+    Local,
+    /// At another broker, where it has these permissions.
+    Peer(std::sync::Arc<postroad_access::Grants>),
+    /// At a broker before 0.5, which sends only `USER@BROKER`.
+    OlderPeer,
+}
+
 /// One request of an operator.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Request {
@@ -131,8 +142,15 @@ pub enum Request {
     As {
         /// The principal.
         principal: String,
+        /// Where it has logged in.
+        origin: Origin,
         /// The request.
         request: Box<Request>,
+    },
+    /// Asks for the permissions that a principal's request takes to another broker.
+    Grants {
+        /// The principal.
+        principal: String,
     },
     /// Asks which names a principal may see.
     Visibility {
@@ -609,6 +627,7 @@ impl Request {
             other => matches!(
                 other,
                 Self::Visibility { .. }
+                    | Self::Grants { .. }
                     | Self::ExplainRight { .. }
                     | Self::AdmitCompanyUser { .. }
                     | Self::SetCompanySources(_)

@@ -78,6 +78,9 @@ pub struct Resent<S = Stuck> {
 pub struct Topology {
     pub brokers: Vec<NetworkBrokerView>,
     pub links: Vec<NetworkLinkView>,
+    /// With `queue`: the name and id of the broker that answers.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub here: Option<NetworkBrokerView>,
 }
 
 /// Where a broker runs differently from its configuration file.

@@ -24,6 +24,9 @@ pub enum Response {
     /// The names that a principal may see; `None` for all.
     #[serde(skip)]
     Visibility(Option<std::sync::Arc<postroad_access::Visibility>>),
+    /// The permissions of a principal; `None` if it may do everything.
+    #[serde(skip)]
+    Grants(Option<std::sync::Arc<postroad_access::Grants>>),
     /// A channel or queue.
     Store(Box<StoreView>),
     /// Several.

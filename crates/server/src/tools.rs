@@ -3,12 +3,12 @@
 use crate::audit::{Audit, Kind, Record};
 use crate::auth::login::{Caller, since_1970};
 use crate::handoff::admin::{AdminError, AdminHandle};
-use crate::handoff::visible::Visible;
 use crate::http::ServerInfo;
 use crate::reactor::protocols::dead_letter_queue;
 use crate::stats::{Machine, Statistics};
 use postroad_activemq_tools::{Access, Audited, Backend, Identity};
 use postroad_adapter::Management;
+use postroad_api::Origin;
 use postroad_api::ask::{self, Ask};
 use postroad_api::{MachineView, RightOn};
 use postroad_config::Config;
@@ -56,8 +56,7 @@ impl Tools {
     pub(crate) async fn open(self: Arc<Self>, caller: Option<Caller>) -> Result<Session, Refusal> {
         let admin = match &caller {
             Some(caller) => {
-                let visible = self.admin.ask(ask::visibility(caller.principal().to_owned())).await;
-                self.admin.acting_as(caller.principal(), Visible(visible.map_err(refusal)?))
+                self.admin.acting_as(caller.principal(), Origin::Local).filtered().await.map_err(refusal)?
             }
             None => self.admin.clone(),
         };
@@ -113,7 +112,7 @@ impl Backend for Session {
     async fn require(&self, right: Right, on: RightOn) -> Result<(), Refusal> {
         let Some(caller) = &self.caller else { return Ok(()) };
         let view = self.ask(ask::explain_right(caller.principal().to_owned(), right, on)).await?;
-        crate::http::refuse_unless_allowed(caller, view)
+        crate::http::refuse_unless_allowed(view, &caller.via.peer)
     }
 
     async fn audit(&self, Audited { access, action, resource, count }: Audited) {

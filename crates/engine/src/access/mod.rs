@@ -10,6 +10,7 @@ mod company;
 pub(crate) mod limits;
 mod neighbours;
 pub(crate) mod redaction;
+mod remote;
 mod replies;
 pub(crate) mod requests;
 mod sharing;
@@ -53,6 +54,8 @@ pub(crate) struct Access {
     people: Option<BTreeMap<String, Vec<String>>>,
     /// The groups of the users of a directory or a token issuer.
     company: company::CompanyUsers,
+    /// The user of another broker whose request is being carried out.
+    remote: Option<remote::RemoteUser>,
     /// The temporary queues that users may answer to.
     requests: replies::Requests,
     /// What users with limits have used up.
@@ -221,6 +224,9 @@ impl State {
     /// The facts about a user that rights depend on; `None` if he may do everything. A bridge may: only a manager of the
     /// whole broker can define one.
     fn person<'a>(&'a self, user: &'a str) -> Option<Person<'a>> {
+        if let Some(remote) = self.remote_user(user) {
+            return Some(remote.person());
+        }
         let groups = self.groups_of(user)?;
         Some(Person { user: user_name(user), groups })
             .filter(|person| !person.is_admin() && !user.starts_with(BRIDGE_CLIENT))
@@ -269,7 +275,15 @@ impl State {
 
     /// The policy for a principal; `None` if it may do everything.
     fn policy<'a>(&'a self, principal: &'a str) -> Option<Policy<'a, Self>> {
-        Some(Policy { entries: &self.access.entries, catalog: self, person: self.person(principal)? })
+        if let Some(remote) = self.remote_user(principal) {
+            return Some(remote.policy(self));
+        }
+        Some(Policy {
+            entries: &self.access.entries,
+            catalog: self,
+            person: self.person(principal)?,
+            home: None,
+        })
     }
 
     /// The decision for every client and operator.
@@ -291,6 +305,10 @@ impl State {
             Subject::DeletedChannel(name) => policy.decide(right, Resource::DeletedChannel(name)),
             Subject::Broker => policy.decide(right, Resource::Broker),
             Subject::Any => Verdict { allowed: policy.allows_any(right), entry: None },
+            Subject::Temporary(to) if policy.home.is_some() => policy.decide(
+                right,
+                if to.is_topic { Resource::Topic(&to.name) } else { Resource::Queue(&to.name) },
+            ),
             Subject::Temporary(_) => self.verdict_of(policy.person, right, subject),
         }
     }
@@ -544,8 +562,8 @@ impl State {
     /// Answers an operator who asks whether a user has a right.
     pub(crate) fn right_of(&self, user: &str, right: Right, on: RightOn) -> Result<Response, Refusal> {
         let subject = self.subject_meant(on, right)?;
-        let user =
-            if user.starts_with(company::DIRECTORY_USER) { user.to_lowercase() } else { user.to_owned() };
+        let is_of_directory = user.starts_with(company::DIRECTORY_USER) && self.remote_user(user).is_none();
+        let user = if is_of_directory { user.to_lowercase() } else { user.to_owned() };
         Ok(Response::Right(Box::new(self.explain_right(&user, right, &subject))))
     }
 

@@ -97,7 +97,13 @@ impl Operator<'_> {
             | R::ListDefinitions { .. }
             | R::Interest(InterestRequest::List { .. })
             | R::Status => FILTERED,
-            R::ExplainRight { user, .. } if user == self.principal => Ok(()),
+            R::ExplainRight { user, .. }
+            | R::Visibility { principal: user }
+            | R::Grants { principal: user }
+                if user == self.principal =>
+            {
+                Ok(())
+            }
             R::ExplainRight { .. } | R::ListDifferences { .. } => self.inspect(&Subject::Broker),
             R::DeleteDefinition { noun: Noun::Policy, name } => self.change_policy(name, None),
             R::DeleteJoin { .. }
@@ -107,6 +113,7 @@ impl Operator<'_> {
             | R::Link { .. } => self.need(Manage, &Subject::Broker),
             R::As { .. }
             | R::Visibility { .. }
+            | R::Grants { .. }
             | R::Configure(_)
             | R::Unconfigure { .. }
             | R::ListConfigured
@@ -218,6 +225,9 @@ impl Operator<'_> {
             NetworkRequest::Demand | NetworkRequest::Resting => FILTERED,
             NetworkRequest::Routes { queue, .. } => self.need(View, &Subject::Queue(queue.clone())),
             NetworkRequest::Retire(order) if order.disposal.is_some() => self.need(Manage, &Subject::Broker),
+            NetworkRequest::Sharing(queue) if !self.verdict(View, &Subject::Broker).allowed => {
+                self.inspect(&Subject::Queue(queue.clone()))
+            }
             NetworkRequest::Topology | NetworkRequest::Sharing(_) | NetworkRequest::Retire(_) => {
                 self.inspect(&Subject::Broker)
             }
@@ -239,7 +249,9 @@ impl Operator<'_> {
             C::Deleted(DeletedRequest::Undelete { number, name }) => self.deleted(*number, name.as_deref()),
             C::Deleted(DeletedRequest::Forget { number }) => self.deleted(*number, None),
             C::Publications { .. } | C::Deleted(DeletedRequest::List) | C::Count(_) => FILTERED,
-            C::Transactions(TransactionRequest::List) | C::AskBroker { .. } => self.inspect(&Subject::Broker),
+            C::Transactions(TransactionRequest::List) => self.inspect(&Subject::Broker),
+            // The request carries the principal's permissions, and the other broker decides.
+            C::AskBroker { .. } => Ok(()),
             C::Drain { backlog, .. } => self.drain(backlog),
             C::Transactions(TransactionRequest::Decide { .. }) | C::CloseClient { .. } => {
                 self.need(Manage, &Subject::Broker)

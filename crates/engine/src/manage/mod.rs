@@ -87,11 +87,14 @@ impl Engine {
 
 /// Carries out one request; `None` if it is answered later.
 fn administer(engine: &mut Engine, reply: u64, request: Request) -> Option<Result<Response, Refusal>> {
-    let Request::As { principal, request } = request else {
+    let Request::As { principal, origin, request } = request else {
         return carry_out(engine, reply, request, None).transpose();
     };
+    engine.storage().state.admit_remote_user(&principal, &origin);
     let authorized = Operator { state: engine.state(), principal: &principal }.authorize(&request);
-    authorized.and_then(|()| carry_out(engine, reply, *request, Some(&principal))).transpose()
+    let result = authorized.and_then(|()| carry_out(engine, reply, *request, Some(&principal)));
+    engine.storage().state.forget_remote_user();
+    result.transpose()
 }
 
 fn carry_out(
@@ -219,6 +222,7 @@ fn carry_out_for_broker(
         Request::SetBroker(settings) => set_broker(engine, &settings),
         Request::ExplainRight { user, right, on } => engine.state().right_of(&user, right, on)?,
         Request::Visibility { principal } => engine.state().visibility(&principal),
+        Request::Grants { principal } => engine.state().grants(&principal),
         Request::Separate => separate::separate(engine)?,
         Request::Claimed { trusted } => {
             engine.storage().state.note_claim(trusted);

@@ -263,7 +263,7 @@ impl NetCommand {
                 if api.json {
                     return print::json(&network);
                 }
-                let Topology { brokers, links } = read(&network)?;
+                let Topology { brokers, links, .. } = read(&network)?;
                 print::table(BROKER, &brokers, "no links lead to other brokers")?;
                 if links.is_empty() {
                     return Ok(());

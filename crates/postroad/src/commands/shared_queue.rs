@@ -95,6 +95,20 @@ fn sharing(queue: &str) -> Path {
     Path::of("network").word("topology").query("queue", queue)
 }
 
+/// The name and id of the broker at which the command runs.
+fn own_broker(api: &Api, queue: &str) -> Outcome<NetworkBrokerView> {
+    if let Some(here) = api.view::<Topology>(&sharing(queue))?.here {
+        return Ok(here);
+    }
+    // Brokers before 0.5.
+    let status = api.get(&Path::of("status"))?;
+    Ok(NetworkBrokerView {
+        name: read(&status["name"])?,
+        id: read(&status["broker_id"])?,
+        ..Default::default()
+    })
+}
+
 /// Asks brokers concurrently, and returns their responses in their order.
 fn ask_each<B: Sync, T: Send>(brokers: &[B], ask: impl Fn(&B) -> T + Sync) -> Vec<T> {
     std::thread::scope(|scope| {
@@ -150,8 +164,8 @@ impl Survey {
     pub(super) fn in_order(api: &Api, queue: &str) -> Outcome<Self> {
         let mut survey = Self::of(api, queue, None)?;
         if let Some(found) = api.find(&path_of(queue))?.filter(|it| count(it, "depth") > 0) {
-            let status = api.get(&Path::of("status"))?;
-            let here = Holder::new(read(&status["name"])?, read(&status["broker_id"])?, &found);
+            let NetworkBrokerView { name, id, .. } = own_broker(api, queue)?;
+            let here = Holder::new(name, id, &found);
             survey.holders.insert(0, Holder { is_here: true, ..here });
         }
         if survey.holders.len() < 2 {
@@ -193,7 +207,7 @@ impl Survey {
         if hubs.is_empty() {
             return Ok(());
         }
-        let own: String = read(&api.get(&Path::of("status"))?["name"])?;
+        let own = own_broker(api, queue)?.name;
         let lists = ask_each(&hubs, |hub| api.over_links(&hub.name).view::<Topology>(&sharing(queue)));
         for (hub, list) in hubs.iter().zip(lists) {
             match list {
@@ -294,7 +308,7 @@ pub(super) fn purge(api: &Api, queue: &str, which: PurgeArgs, asks: bool) -> Out
 pub(super) fn move_to(api: &Api, queue: &str, to: &str, which: &PurgeArgs) -> Outcome {
     let mut from_afar = Address::parse(to, None).map_err(|refusal| Failure::usage(refusal.message))?;
     if from_afar.kind.is_none_or(|kind| kind == Kind::Queue) {
-        let own: String = read(&api.get(&Path::of("status"))?["name"])?;
+        let own = own_broker(api, queue)?.name;
         let broker = from_afar.broker.get_or_insert_with(|| own.clone()).clone();
         // Messages from other brokers create no queue, and would become dead letters.
         let arrival = Path::of("explain").query("address", &from_afar.to_string()).query("intent", "arrive");

@@ -4,7 +4,7 @@ use crate::handoff::bridges::Bridges;
 use crate::handoff::visible::{FilteredPage, Visible};
 use crate::startup::define::ReadFile;
 use postroad_api::ask::Ask;
-use postroad_api::{Reload, Request, Response};
+use postroad_api::{Origin, Reload, Request, Response};
 use postroad_config::Config;
 use postroad_model::refusal::{Code, Refusal};
 use std::collections::BTreeSet;
@@ -40,6 +40,8 @@ pub struct AdminHandle {
     pub(crate) bridges: Bridges,
     /// The principal whose permissions the requests need; `None` for the broker's own requests.
     principal: Option<Arc<str>>,
+    /// Where the principal has logged in.
+    origin: Origin,
     /// The names that responses may contain.
     pub(crate) visible: Visible,
 }
@@ -76,13 +78,27 @@ impl AdminHandle {
             may_discard: Arc::default(),
             bridges: Bridges::default(),
             principal: None,
+            origin: Origin::Local,
             visible: Visible::default(),
         }
     }
 
     /// A handle with the permissions of a principal.
-    pub(crate) fn acting_as(&self, principal: &str, visible: Visible) -> Self {
-        Self { principal: Some(principal.into()), visible, ..self.clone() }
+    pub(crate) fn acting_as(&self, principal: &str, origin: Origin) -> Self {
+        Self { principal: Some(principal.into()), origin, ..self.unrestricted() }
+    }
+
+    /// The principal whose permissions the requests need.
+    pub(crate) fn principal(&self) -> Option<&str> {
+        self.principal.as_deref()
+    }
+
+    /// The same handle, whose responses have only the names that its principal may view.
+    pub(crate) async fn filtered(mut self) -> Result<Self, AdminError> {
+        if let Some(principal) = self.principal() {
+            self.visible = Visible(self.ask(postroad_api::ask::visibility(principal.to_owned())).await?);
+        }
+        Ok(self)
     }
 
     /// A handle with all permissions, for responses that are not passed on to the caller as they are.
@@ -170,7 +186,11 @@ impl AdminHandle {
         let (answer, answered) = oneshot::channel();
         let is_about_bridge = Bridges::are_meant_by(&request);
         let request = match &self.principal {
-            Some(principal) => Request::As { principal: principal.to_string(), request: Box::new(request) },
+            Some(principal) => Request::As {
+                principal: principal.to_string(),
+                origin: self.origin.clone(),
+                request: Box::new(request),
+            },
             None => request,
         };
         self.sender.send((Box::new(request), answer)).await.map_err(|_| AdminError::Stopped)?;

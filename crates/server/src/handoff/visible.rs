@@ -189,6 +189,7 @@ impl Visible {
             | R::Answered { .. }
             | R::Principal(_)
             | R::Visibility(_)
+            | R::Grants(_)
             | R::Done => {}
         }
         Ok(())

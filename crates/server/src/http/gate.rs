@@ -4,7 +4,7 @@ use super::App;
 use super::body::{Noted, Said};
 use super::errors::{ApiError, ApiResult};
 use super::remote::FromAfar;
-use super::rights::{self, Redaction, Subject};
+use super::rights::{Asker, Redaction, Subject};
 use super::routes::rights_for;
 use crate::audit::{Kind, Record};
 use crate::auth::login::Caller;
@@ -69,38 +69,39 @@ pub(super) async fn permit(
 impl Gate {
     async fn authorize(&self, path: &str, request: &mut Request) -> ApiResult<Redaction> {
         let Self { app, right, subject, .. } = self;
-        let Some(caller) = request.extensions().get::<Caller>().cloned() else {
-            let may_only_look = request.extensions().get::<FromAfar>().is_some_and(|it| !it.may_manage);
-            let limit = match right {
-                Right::Browse if may_only_look && !app.info.logins.is_open() => "may not read messages here",
-                Right::Manage if may_only_look => "may only look at this one",
-                _ => {
-                    return Ok(Redaction {
-                        suggestions: false,
-                        urls: may_only_look && Redaction::has_urls(path),
-                    });
-                }
-            };
+        let from_afar = request.extensions().get::<FromAfar>();
+        let may_only_look = from_afar.is_some_and(|it| !it.may_manage);
+        let limit = match right {
+            Right::Browse if may_only_look && !app.info.logins.is_open() => {
+                Some("may not read messages here")
+            }
+            Right::Manage if may_only_look => Some("may only look at this one"),
+            _ => None,
+        };
+        if let Some(limit) = limit {
             let text = format!("operators of other brokers {limit}: set 'operators' of the link to manage");
             return Err(ApiError::coded(Code::NotAuthorized, "request", text));
+        }
+        let has_urls = Redaction::has_urls(path);
+        let Some(asker) = Asker::of(app, request.extensions().get::<Caller>(), from_afar) else {
+            return Ok(Redaction { suggestions: false, urls: has_urls && may_only_look });
         };
-        rights::check(app, &caller, *right, *subject, path).await?;
-        let visible = rights::visible(app, Some(&caller)).await?;
-        let urls = Redaction::has_urls(path)
-            && !rights::allows(app, &caller, Right::Manage, RightOn::Broker).await?;
-        let redaction = Redaction { suggestions: !visible.is_all(), urls };
-        // The response to a change is about what was changed, and needs no `view`.
-        let visible = if *right == Right::View { visible } else { Visible::default() };
-        request.extensions_mut().insert(app.admin.acting_as(caller.principal(), visible));
+        asker.check(*right, *subject, path).await?;
+        let urls = has_urls && (may_only_look || !asker.allows(Right::Manage, RightOn::Broker).await?);
+        let mut admin = asker.admin.filtered().await?;
+        let redaction = Redaction { suggestions: !admin.visible.is_all(), urls };
+        if *right != Right::View {
+            // The response to a change is about what was changed, and needs no `view`.
+            admin.visible = Visible::default();
+        }
+        request.extensions_mut().insert(admin);
         Ok(redaction)
     }
 
     fn audited_as(&self, method: &Method, path: &str) -> Option<Kind> {
         let reads_remotely = || {
             let remote = path.strip_prefix("at/").and_then(|rest| rest.split_once('/'));
-            remote.is_some_and(|(_, path)| {
-                rights_for("GET", path).iter().any(|(right, _)| *right != Right::View)
-            })
+            remote.is_some_and(|(_, path)| rights_for("GET", path).iter().any(|right| *right != Right::View))
         };
         match self.right {
             _ if self.subject == Subject::Message => Some(Kind::Send),

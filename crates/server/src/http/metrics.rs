@@ -191,10 +191,11 @@ pub(super) async fn metrics(
     headers: HeaderMap,
     Params(ScrapeParams { prefix }): Params<ScrapeParams>,
 ) -> ApiResult<Response> {
-    if let Some(Extension(caller)) = &caller {
-        super::rights::require(&app, caller, Right::View, RightOn::Any).await?;
+    let mut visible = Visible::default();
+    if let Some(asker) = super::rights::Asker::of(&app, caller.as_deref(), None) {
+        asker.require(Right::View, RightOn::Any).await?;
+        visible = asker.admin.filtered().await?.visible;
     }
-    let visible = super::rights::visible(&app, caller.as_deref()).await?;
     let details = app.info.statistics.details(&app.admin).await?;
     Ok(Page::asked_by(&headers).of(&app.info, &details, prefix, &visible).end())
 }

@@ -6,7 +6,7 @@ use super::body::{Names, NoParams, Params};
 use super::errors::{ApiError, ApiResult};
 use super::paging::{PageParams, first_page};
 use axum::Json;
-use postroad_api::{DemandView, Disposal, Items, Retirement, ask};
+use postroad_api::{DemandView, Disposal, Items, NetworkBrokerView, Retirement, ask};
 use postroad_resolver::Intent;
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -66,7 +66,14 @@ pub(super) async fn topology(
     Params(TopologyParams { queue, unreachable }): Params<TopologyParams>,
 ) -> ApiResult<Json<Value>> {
     let only_unreachable = unreachable && queue.is_some();
+    let is_for_queue = queue.is_some();
     let mut topology = app.admin.ask(queue.map_or_else(ask::topology, ask::sharing)).await?;
+    if is_for_queue {
+        // A user who may view only the queue can't read `/status`.
+        let status = app.admin.ask(ask::status()).await?;
+        topology.here =
+            Some(NetworkBrokerView { name: status.name, id: status.broker_id, ..Default::default() });
+    }
     topology.brokers.retain(|broker| !only_unreachable || broker.id.is_empty());
     Ok(Json(json!(topology)))
 }

@@ -93,7 +93,11 @@ impl ManagementNode {
                 let text = "without authentication, only clients on the broker's host may change definitions over AMQP";
                 return Err(refusal(Code::NotAuthorized, text.to_owned()));
             }
-            request.extensions_mut().insert(FromAfar { user: format!("anonymous@{peer}"), may_manage });
+            request.extensions_mut().insert(FromAfar {
+                user: format!("anonymous@{peer}"),
+                may_manage,
+                origin: None,
+            });
         }
         let mut routes =
             self.routes.get_or_init(|| remote_router(self.admin.clone(), self.info.clone())).clone();

@@ -150,7 +150,7 @@ pub(super) async fn network(app: App, _: NoParams) -> ApiResult<Json<NetworkOver
 
 impl Network {
     async fn refresh(&mut self, app: &App) -> ApiResult<()> {
-        let Topology { brokers, links } = app.admin.ask(ask::topology()).await?;
+        let Topology { brokers, links, .. } = app.admin.ask(ask::topology()).await?;
         let own = own(&app.info);
         let now = app.info.statistics.now();
         self.ask_all(app, &own.name, &brokers, now).await;

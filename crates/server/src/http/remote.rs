@@ -1,22 +1,25 @@
-//! `/api/v1/at/BROKER/…`: the same questions, asked of another broker of the network. The request crosses the links as it is, and
-//! the broker that is meant hands it to its own routes.
+//! `/api/v1/at/BROKER/…`: the same questions, asked of another broker of the network. The request crosses the links with its
+//! user's permissions, and the broker that is meant hands it to its own routes (AU-27).
 
 use super::errors::{ApiError, ApiResult};
-use super::{App, rights, routes};
-use crate::auth::login::Caller;
+use super::{App, routes};
 use crate::handoff::admin::AdminHandle;
 use axum::body::{Body, Bytes, to_bytes};
 use axum::extract::Request as HttpRequest;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response as HttpResponse};
 use axum::{Json, Router};
-use postroad_api::{RightOn, ask};
+use postroad_access::Grants;
+use postroad_api::{Origin, ask};
 use postroad_engine::RemoteRequest;
+use postroad_model::definition::Right;
+use postroad_model::login::user_name;
 use postroad_model::percent::percent_decoded;
 use postroad_model::refusal::{Code, Refusal};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::cell::LazyCell;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tower::Service;
@@ -25,6 +28,8 @@ use tower::Service;
 const MAX_ANSWER: usize = 256 * 1024;
 /// How long the own routes may take for an answer. The asker has given up by then.
 const WITHIN: Duration = Duration::from_secs(5);
+/// The start of the reply to a request whose members a broker does not know. Releases before 0.5 say the same.
+const UNREADABLE: &str = "the request can't be read";
 /// Where all routes are.
 pub(super) const ROOT: &str = "/api/v1";
 
@@ -34,6 +39,8 @@ pub(super) struct FromAfar {
     /// The operator and the broker where he logged in: `ops@hamburg`.
     pub(super) user: String,
     pub(super) may_manage: bool,
+    /// The source of the user's permissions; `None` if only the links limit it.
+    pub(super) origin: Option<Origin>,
 }
 
 /// A request on its way.
@@ -43,7 +50,20 @@ struct Carried {
     /// Below [`ROOT`], with the query.
     path: String,
     body: String,
-    user: String,
+    /// `USER@BROKER`, for brokers before 0.5. They check no permissions, and refuse a request that lacks this member.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    user: Option<String>,
+    /// Brokers before 0.5 neither send nor read it.
+    principal: Option<Principal>,
+}
+
+/// The user of a request.
+#[derive(Debug, Serialize, Deserialize)]
+struct Principal {
+    /// `USER@BROKER`.
+    name: String,
+    /// Its permissions at its own broker; `None` if it may do everything there.
+    grants: Option<Grants>,
 }
 
 /// An answer on its way.
@@ -63,29 +83,13 @@ pub(super) async fn ask(app: App, request: HttpRequest) -> ApiResult<HttpRespons
     let below = whole.strip_prefix(ROOT).and_then(|path| path.strip_prefix("/at/")).unwrap_or_default();
     let (broker, path) = below.split_once('/').ok_or_else(|| ApiError::no_such_path(&whole))?;
     let broker = percent_decoded(broker);
-    if let Some(caller) = request.extensions().get::<Caller>() {
-        // The other broker does not know this user. The route's own right is needed here, for everything.
-        let route = path.split('?').next().unwrap_or_default();
-        for (right, subject) in routes::rights_for(request.method().as_str(), route) {
-            rights::require(&app, caller, right, RightOn::Broker).await?;
-            // An entry may deny it for the store that the path names.
-            rights::check(&app, caller, right, subject, route).await?;
-            let is_named = matches!(subject.in_path(route), RightOn::Queue(_) | RightOn::Topic(_));
-            let is_filtered = (!is_named && route != "rights") || subject == rights::Subject::Topic;
-            if is_filtered && !app.admin.visible.is_all() {
-                let text = "another broker cannot leave out the names that are denied to you: log in there, or name one queue or channel";
-                return Err(Refusal::new(Code::NotAuthorized, broker, text).into());
-            }
-        }
-    }
-    let user = request.extensions().get::<Caller>().map_or("operator", |caller| &caller.user);
-    let (user, method) = (format!("{user}@{}", app.info.name), request.method().to_string());
+    let method = request.method().to_string();
     let body = to_bytes(request.into_body(), MAX_ANSWER).await;
     let body =
         body.map_err(|_| ApiError::body_too_large("a request to another broker has 256 KiB at most".into()))?;
     let body = String::from_utf8_lossy(&body).into_owned();
-    let text = json!(Carried { method, path: format!("/{path}"), body, user }).to_string();
-    let Answer { status, body } = asked(&app.admin, broker, text).await?;
+    let user = format!("{}@{}", app.admin.principal().map_or("operator", user_name), app.info.name);
+    let Answer { status, body } = asked(&app.admin, broker, user, (method, format!("/{path}"), body)).await?;
     let status = StatusCode::from_u16(status).unwrap_or(StatusCode::BAD_GATEWAY);
     Ok((status, Json(body)).into_response())
 }
@@ -95,10 +99,9 @@ pub(super) async fn ask(app: App, request: HttpRequest) -> ApiResult<HttpRespons
 /// # Errors
 /// Why it does not.
 pub(super) async fn look(admin: &AdminHandle, name: &str, broker: String, path: &str) -> ApiResult<Value> {
-    let (method, path, body) = ("GET".to_owned(), path.to_owned(), String::new());
-    let user = format!("console@{name}");
+    let user = format!("{}@{name}", admin.principal().map_or("console", user_name));
     let Answer { status, body } =
-        asked(admin, broker, json!(Carried { method, path, body, user }).to_string()).await?;
+        asked(admin, broker, user, ("GET".to_owned(), path.to_owned(), String::new())).await?;
     if status == 200 {
         return Ok(body);
     }
@@ -106,8 +109,36 @@ pub(super) async fn look(admin: &AdminHandle, name: &str, broker: String, path: 
     Err(ApiError::unavailable(why))
 }
 
-async fn asked(admin: &AdminHandle, broker: String, text: String) -> ApiResult<Answer> {
-    serde_json::from_str(&admin.ask(ask::ask_broker(broker, text)).await?).map_err(|_| ApiError::internal())
+/// Sends a request with the permissions of the handle's principal.
+async fn asked(
+    admin: &AdminHandle,
+    broker: String,
+    name: String,
+    (method, path, body): (String, String, String),
+) -> ApiResult<Answer> {
+    let grants = match admin.principal() {
+        Some(principal) => admin.ask(ask::grants(principal.to_owned())).await?.map(Arc::unwrap_or_clone),
+        None => None,
+    };
+    let needs_check = grants.as_ref().is_some_and(|grants| !is_unrestricted(grants, &method, &path));
+    let user = (!needs_check).then(|| name.clone());
+    let text = json!(Carried { method, path, body, user, principal: Some(Principal { name, grants }) });
+    let answer = admin.ask(ask::ask_broker(broker.clone(), text.to_string())).await?;
+    let answer: Answer = serde_json::from_str(&answer).map_err(|_| ApiError::internal())?;
+    if needs_check && answer.body["message"].as_str().is_some_and(|it| it.starts_with(UNREADABLE)) {
+        let text = format!(
+            "broker {broker} runs a release before 0.5, which can't check your permissions: upgrade it, log in there, or use an account that has the permission for the whole broker and no 'deny'"
+        );
+        return Err(Refusal::new(Code::NotAuthorized, broker, text).into());
+    }
+    Ok(answer)
+}
+
+/// Whether a user may use a route with any names. An unknown route counts as a change.
+fn is_unrestricted(grants: &Grants, method: &str, path: &str) -> bool {
+    let rights = routes::rights_for(method, path[1..].split('?').next().unwrap_or_default());
+    let rights = if rights.is_empty() { vec![Right::Manage] } else { rights };
+    rights.into_iter().all(|right| grants.is_unrestricted(right))
 }
 
 /// Answers what operators of other brokers ask of this one, until the broker stops. Runs within a `LocalSet`.
@@ -133,19 +164,27 @@ pub(crate) async fn answer_remote(
 }
 
 async fn answer(mut routes: Router, request: &RemoteRequest) -> Answer {
-    let Ok(Carried { method, path, body, user }) = serde_json::from_str(&request.text) else {
-        return refused(
+    let unreadable = || {
+        refused(
             StatusCode::BAD_REQUEST,
             "BAD_VALUE",
-            "the request can't be read: do both brokers have the same version?",
-        );
+            &format!("{UNREADABLE}: do both brokers have the same version?"),
+        )
+    };
+    let Ok(Carried { method, path, body, user, principal }) = serde_json::from_str(&request.text) else {
+        return unreadable();
+    };
+    let (user, origin) = match (principal, user) {
+        (Some(Principal { name, grants }), _) => (name, grants.map(|grants| Origin::Peer(Arc::new(grants)))),
+        (None, Some(user)) => (user, Some(Origin::OlderPeer)),
+        (None, None) => return unreadable(),
     };
     let carried =
         HttpRequest::builder().method(method.as_str()).uri(format!("{ROOT}{path}")).body(Body::from(body));
     let Ok(mut carried) = carried else {
         return refused(StatusCode::BAD_REQUEST, "BAD_VALUE", "the request's path or method is none");
     };
-    carried.extensions_mut().insert(FromAfar { user, may_manage: request.may_manage });
+    carried.extensions_mut().insert(FromAfar { user, may_manage: request.may_manage, origin });
     let Ok(response) = routes.call(carried).await;
     let status = response.status().as_u16();
     let body: Result<Bytes, _> = to_bytes(response.into_body(), MAX_ANSWER).await;

@@ -5,13 +5,14 @@ use super::body::Params;
 use super::errors::{ApiError, ApiResult};
 use super::remote::FromAfar;
 use crate::auth::login::Caller;
-use crate::handoff::visible::Visible;
+use crate::handoff::admin::AdminHandle;
 use axum::body::{Body, to_bytes};
 use axum::http::header;
 use axum::response::{IntoResponse, Response as HttpResponse};
 use axum::{Extension, Json};
-use postroad_api::{RightOn, RightView, Rights, ask};
+use postroad_api::{Origin, RightOn, RightView, Rights, ask};
 use postroad_model::definition::Right;
+use postroad_model::login::PRINCIPAL_SEPARATOR;
 use postroad_model::name::normalise_channel_name;
 use postroad_model::percent::percent_decoded;
 use postroad_model::refusal::{Code, Refusal};
@@ -20,6 +21,7 @@ use postroad_model::url::mask_urls;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::Value;
+use std::fmt::Display;
 
 /// The resource of a route. The gate checks it before the request is read; the engine then checks all that the request touches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -57,53 +59,64 @@ impl Subject {
     }
 }
 
-/// Refuses a request for which the caller lacks the right. The path is below `/api/v1/`.
-pub(super) async fn check(
-    app: &App,
-    caller: &Caller,
-    right: Right,
-    subject: Subject,
-    path: &str,
-) -> ApiResult<()> {
-    if subject == Subject::Message && !allows(app, caller, right, RightOn::Any).await? {
-        return require(app, caller, Right::Send, RightOn::Any).await;
+/// The principal of a request, for the checks that come before the engine sees the request itself.
+pub(super) struct Asker {
+    /// Acts as the principal.
+    pub(super) admin: AdminHandle,
+    /// For the log.
+    peer: String,
+}
+
+impl Asker {
+    /// `None` if the request has no principal: there are no logins, or it is from an administrator of another broker.
+    pub(super) fn of(app: &App, caller: Option<&Caller>, from_afar: Option<&FromAfar>) -> Option<Self> {
+        if let Some(caller) = caller {
+            let admin = app.admin.acting_as(caller.principal(), Origin::Local);
+            return Some(Self { admin, peer: caller.via.peer.to_string() });
+        }
+        let FromAfar { user, origin, .. } = from_afar?;
+        // The separator keeps it apart from a local user whose name has an at sign.
+        let admin = app.admin.acting_as(&format!("{user}{PRINCIPAL_SEPARATOR}remote"), origin.clone()?);
+        Some(Self { admin, peer: "link".to_owned() })
     }
-    // Filters and sessions may hold topics that are denied to the caller.
-    let is_wide = matches!(subject.in_path(path), RightOn::Topic(name) if name.contains(['+', '#', '$']));
-    let is_object = subject == Subject::Subscription || path.split('/').nth(2) == Some("named-objects");
-    if is_wide && is_object && right != Right::View {
-        require(app, caller, Right::Manage, RightOn::Broker).await?;
+
+    /// Refuses a request for which the principal lacks the right. The path is below `/api/v1/`.
+    pub(super) async fn check(&self, right: Right, subject: Subject, path: &str) -> ApiResult<()> {
+        if subject == Subject::Message && !self.allows(right, RightOn::Any).await? {
+            return self.require(Right::Send, RightOn::Any).await;
+        }
+        // Filters and sessions may hold topics that are denied to the caller.
+        let is_wide = matches!(subject.in_path(path), RightOn::Topic(name) if name.contains(['+', '#', '$']));
+        let is_object = subject == Subject::Subscription || path.split('/').nth(2) == Some("named-objects");
+        if is_wide && is_object && right != Right::View {
+            self.require(Right::Manage, RightOn::Broker).await?;
+        }
+        self.require(right, subject.in_path(path)).await
     }
-    require(app, caller, right, subject.in_path(path)).await
-}
 
-/// The names that the caller may view.
-pub(super) async fn visible(app: &App, caller: Option<&Caller>) -> ApiResult<Visible> {
-    let Some(caller) = caller else { return Ok(Visible::default()) };
-    Ok(Visible(app.admin.unrestricted().ask(ask::visibility(caller.principal().to_owned())).await?))
-}
+    pub(super) async fn allows(&self, right: Right, on: RightOn) -> ApiResult<bool> {
+        Ok(self.explain(right, on).await?.allowed)
+    }
 
-pub(super) async fn allows(app: &App, caller: &Caller, right: Right, on: RightOn) -> ApiResult<bool> {
-    Ok(ask(app, caller.principal().to_owned(), right, on).await?.allowed)
-}
+    pub(super) async fn require(&self, right: Right, on: RightOn) -> ApiResult<()> {
+        Ok(refuse_unless_allowed(self.explain(right, on).await?, &self.peer)?)
+    }
 
-pub(super) async fn require(app: &App, caller: &Caller, right: Right, on: RightOn) -> ApiResult<()> {
-    Ok(refuse_unless_allowed(caller, ask(app, caller.principal().to_owned(), right, on).await?)?)
+    async fn explain(&self, right: Right, on: RightOn) -> ApiResult<RightView> {
+        let principal = self.admin.principal().unwrap_or_default().to_owned();
+        Ok(self.admin.ask(ask::explain_right(principal, right, on)).await?)
+    }
 }
 
 /// Refuses a caller who lacks a right, and logs the reason.
-pub(crate) fn refuse_unless_allowed(caller: &Caller, view: RightView) -> Result<(), Refusal> {
+pub(crate) fn refuse_unless_allowed(view: RightView, peer: &impl Display) -> Result<(), Refusal> {
     if view.allowed {
         return Ok(());
     }
     let RightView { user, right, on, reason, .. } = view;
-    tracing::warn!(%user, right, %on, %reason, peer = %caller.via.peer, "an operator's request was refused");
+    tracing::warn!(%user, right, %on, %reason, %peer, "an operator's request was refused");
     let text = format!("the user '{user}' lacks the right '{right}' for {on}: an administrator can give it");
     Err(Refusal::new(Code::NotAuthorized, on, text))
-}
-
-async fn ask(app: &App, user: String, right: Right, on: RightOn) -> ApiResult<RightView> {
-    Ok(app.admin.ask(ask::explain_right(user, right, on)).await?)
 }
 
 /// What is taken out of the texts of a response.
@@ -187,7 +200,9 @@ pub(super) async fn explain(
     let user =
         caller.filter(|caller| caller.user == user).map_or(user, |caller| caller.principal().to_owned());
     let on = if on == "." { RightOn::Broker } else { RightOn::Address(on) };
-    Ok(Json(serde_json::to_value(ask(&app, user, right, on).await?).unwrap_or_default()))
+    Ok(Json(
+        serde_json::to_value(app.admin.ask(ask::explain_right(user, right, on)).await?).unwrap_or_default(),
+    ))
 }
 
 /// `?queue=` or `?topic=`; without both, the broker.
@@ -206,15 +221,16 @@ pub(super) async fn own(
     from_afar: Option<Extension<FromAfar>>,
     Params(OwnParams { queue, topic }): Params<OwnParams>,
 ) -> ApiResult<Json<Rights>> {
-    let Some(Extension(caller)) = caller else {
-        let manage = from_afar.is_none_or(|from_afar| from_afar.may_manage);
-        return Ok(Json(Rights { view: true, manage, browse: manage || app.info.logins.watch().is_none() }));
-    };
-    let topic = topic.map(|name| RightOn::Topic(normalise_channel_name(&name)));
-    let on = queue.map(RightOn::Queue).or(topic).unwrap_or(RightOn::Broker);
-    let browse = allows(&app, &caller, Right::Browse, on.clone()).await?;
-    let view = allows(&app, &caller, Right::View, on.clone()).await?;
-    Ok(Json(Rights { view, browse, manage: allows(&app, &caller, Right::Manage, on).await? }))
+    let manage = from_afar.as_ref().is_none_or(|from_afar| from_afar.may_manage);
+    let mut rights = Rights { view: true, manage, browse: manage || app.info.logins.watch().is_none() };
+    if let Some(asker) = Asker::of(&app, caller.as_deref(), from_afar.as_deref()) {
+        let topic = topic.map(|name| RightOn::Topic(normalise_channel_name(&name)));
+        let on = queue.map(RightOn::Queue).or(topic).unwrap_or(RightOn::Broker);
+        rights.browse &= asker.allows(Right::Browse, on.clone()).await?;
+        rights.view &= asker.allows(Right::View, on.clone()).await?;
+        rights.manage &= asker.allows(Right::Manage, on).await?;
+    }
+    Ok(Json(rights))
 }
 
 #[cfg(test)]

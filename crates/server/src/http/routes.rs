@@ -153,7 +153,7 @@ fn of_other_brokers() -> Vec<Route> {
             change(method, further, "Ask broker {broker} for a change at {path}", handler).with_dry_run(),
         );
     }
-    routes
+    routes.into_iter().map(|route| route.about(Subject::Any)).collect()
 }
 
 fn of_statistics() -> Vec<Route> {
@@ -184,6 +184,7 @@ fn of_network() -> Vec<Route> {
         )
         .about(Subject::Any),
         look("/network/topology", "Brokers, links, and the route to each broker", get(network::topology))
+            .about(Subject::Any)
             .in_turns(),
         look("/network/demand", "Consumers at other brokers, by queue", get(network::demand))
             .about(Subject::Any)
@@ -339,7 +340,6 @@ pub struct Path {
     pub path: String,
     /// The right that the caller needs.
     pub right: Right,
-    subject: Subject,
     /// Its action.
     pub does: String,
 }
@@ -350,8 +350,7 @@ pub fn paths() -> Vec<Path> {
     let (calls, _) = tokio::sync::mpsc::channel(1);
     let info = Arc::new(ServerInfo::new(String::new()));
     let routes = table(&App { admin: AdminHandle::new(calls), info });
-    let path = |Route { method, path, right, subject, does, .. }| Path {
-        subject,
+    let path = |Route { method, path, right, does, .. }| Path {
         method,
         path: format!("/api/v1{path}"),
         right,
@@ -361,7 +360,7 @@ pub fn paths() -> Vec<Path> {
 }
 
 /// The rights of all routes that match a path below `/api/v1/`.
-pub(super) fn rights_for(method: &str, path: &str) -> Vec<(Right, Subject)> {
+pub(super) fn rights_for(method: &str, path: &str) -> Vec<Right> {
     static ALL: LazyLock<Vec<Path>> = LazyLock::new(paths);
     let method = if method == "HEAD" { "GET" } else { method };
     let matches = |route: &&Path| {
@@ -369,11 +368,7 @@ pub(super) fn rights_for(method: &str, path: &str) -> Vec<(Right, Subject)> {
         wanted.clone().count() == given.clone().count()
             && wanted.zip(given).all(|(wanted, given)| wanted.starts_with('{') || wanted == given)
     };
-    ALL.iter()
-        .filter(|route| route.method == method)
-        .filter(matches)
-        .map(|route| (route.right, route.subject))
-        .collect()
+    ALL.iter().filter(|route| route.method == method).filter(matches).map(|route| route.right).collect()
 }
 
 fn stores_of(app: &App, kind: StoreKind, noun: &str) -> Vec<Route> {

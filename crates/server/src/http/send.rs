@@ -46,7 +46,6 @@ postroad_model::described!(Sent);
 /// Sends a message with a text body. The answer comes when it is stored.
 pub(super) async fn send(
     app: App,
-    caller: Option<Extension<crate::Caller>>,
     _: NoParams,
     JsonBody(mut body): JsonBody,
 ) -> ApiResult<(Extension<Noted>, Json<Value>)> {
@@ -66,7 +65,7 @@ pub(super) async fn send(
     let message = Bytes::from(encoded(sent, properties, app.info.compatibility)?);
     let read = Incoming::parse_owned(&message)?;
     let unheeded: Vec<_> = ineffective::of_message(&read.message, read.priority).collect();
-    let user = caller.map(|Extension(caller)| caller.principal().to_owned());
+    let user = app.admin.principal().map(str::to_owned);
     app.admin.ask(ask::send(address.clone(), message, user)).await?;
     let mut answer = json!({ "to": address });
     if !unheeded.is_empty() {

@@ -175,6 +175,7 @@ impl Asker {
         self.ask(ask::admit_company_user("jo@corp".into(), Vec::new(), 0));
         self.ask(ask::set_company_sources(std::collections::BTreeMap::new()));
         self.ask(ask::visibility("jo".into()));
+        self.ask(ask::grants("jo".into()));
         self.ask(ask::disk_low(false));
         self.ask(ask::publish_figures(Vec::new()));
         self.ask(ask::configure(Written::new("f", &QueueSettings::default())));

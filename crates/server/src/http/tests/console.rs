@@ -73,7 +73,7 @@ fn no_route_lets_somebody_change_anything_who_may_only_look() {
         let names = route.path.split('/').map(|part| if part.starts_with('{') { "1" } else { part });
         let path = names.collect::<Vec<_>>().join("/");
         let request = Request::builder().method(route.method).uri(format!("/api/v1{path}"));
-        let user = FromAfar { user: "ops@b".into(), may_manage: false };
+        let user = FromAfar { user: "ops@b".into(), may_manage: false, origin: None };
         let request = request.extension(user).body(Body::empty()).unwrap();
         let response = runtime.block_on(router.clone().oneshot(request)).unwrap();
         assert_eq!(response.status(), 403, "{} {path}", route.method);

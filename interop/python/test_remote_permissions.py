@@ -1,0 +1,107 @@
+"""`--at` and `--network` for users with limited permissions (AU-27). test_teams.py tries every route."""
+
+import os
+
+import pytest
+
+from harness import eventually, proves
+from harness.broker import BEFORE, BINARY
+from harness.rest import Rest
+
+ALL = ["send", "receive", "browse", "manage", "view"]
+USERS = '[[user]]\nname = "root"\npassword = "p"\n[[user]]\nname = "ops"\npassword = "p"\ngroups = ["ops"]\n'
+
+
+def linked(make_broker, near_binary=BINARY, far_binary=BINARY, operators="manage"):
+    """Two brokers with the same users, each with one message in `pay.in` and in `hr.in`."""
+    # From 0.4 on, `/hr.in` is another spelling of `hr.in`.
+    compatibility = 'compatibility = "0.4"' if far_binary == BINARY else ""
+    near = make_broker(USERS, name="near", start=False)
+    far = make_broker(USERS + '[[user]]\nname = "near"\npassword = "p"\nlink = true\n', name="far", broker=compatibility, start=False)
+    for broker, binary in ((near, near_binary), (far, far_binary)):
+        broker.program, broker.api.login = binary, ("root", "p")
+        broker.start().queues("pay.in", "pay.out", "hr.in")
+        for queue in ("pay.in", "hr.in"):
+            broker.api.must("POST", "messages", body={"to": queue})
+    far.api.must("PUT", "links", "near", body={"to": "near", "initiate": "never", "operators": operators})
+    (near.folder / "password").write_text("p")
+    near.link(far, auth={"user": "near", "password_file": str(near.folder / "password")})
+    eventually(lambda: near.api.call("GET", "at", "far", "status").status, 200)
+    return near, far
+
+
+def let(brokers, name, **entry):
+    for broker in brokers:
+        broker.api.must("PUT", "authorities", name, body={"who": "group:ops", **entry})
+
+
+def run(broker, *arguments):
+    return broker.cli(*arguments, "--user", "ops", "--password", "p")
+
+
+def browse_at_far(near, queue):
+    api = Rest(near.http_port)
+    api.login = ("ops", "p")
+    return api.call("GET", "at", "far", "queues", queue, "browse")
+
+
+def test_a_team_uses_network_commands_for_its_own_queues(make_broker):
+    near, far = both = linked(make_broker)
+    let(both, "own", queue="pay.>", allow=ALL)
+    assert "far (1)" in run(near, "queue", "export", "pay.in").stderr
+    done = run(near, "queue", "move", "pay.in", "pay.out", "--all", "--network")
+    assert done.stdout.splitlines() == ["1 sent on here", "1 sent on at far"], done.stderr
+    eventually(lambda: near.depth("pay.out", "queues"), 2)
+    far.api.must("POST", "messages", body={"to": "pay.out"})
+    done = run(near, "queue", "purge", "pay.out", "--all", "--network")
+    assert done.stdout.splitlines() == ["2 removed here", "1 removed at far"], done.stderr
+    assert run(near, "queue", "purge", "hr.in", "--all", "--network").returncode == 1
+    assert far.depth("hr.in", "queues") == 1
+    assert '"user":"ops@near"' in (far.data / "audit.jsonl").read_text()
+    proves("AU-27")
+
+
+@pytest.mark.parametrize("denied_at", [0, 1], ids=["near", "far"])
+def test_a_deny_at_either_broker_stops_a_manager_of_the_broker(make_broker, denied_at):
+    near, far = both = linked(make_broker)
+    let([near], "all", allow=ALL)
+    let([both[denied_at]], "hr", queue="hr.>", deny=ALL)
+    assert [browse_at_far(near, queue).status for queue in ("pay.in", "hr.in", "/hr.in")] == [200, 403, 403]
+    for how in (["--network"], ["--at", "far"]):
+        assert run(near, "queue", "move", "hr.in", "pay.out", "--all", *how).returncode == 1
+    assert far.depth("hr.in", "queues") == 1
+
+
+def test_a_permission_for_some_queues_is_needed_at_both_brokers(make_broker):
+    near, far = linked(make_broker)
+    let([near], "own", queue="pay.>", allow=ALL)
+    let([far], "other", queue="hr.>", allow=ALL)
+    assert [browse_at_far(near, queue).status for queue in ("pay.in", "hr.in")] == [403, 403]
+
+
+def test_the_link_limits_a_user_who_has_the_permission(make_broker):
+    near, _ = both = linked(make_broker, operators="view")
+    let(both, "own", queue="pay.>", allow=ALL)
+    assert "set 'operators' of the link" in browse_at_far(near, "pay.in").message
+    listed = run(near, "queue", "list", "--at", "far").stdout
+    assert "pay.in" in listed and "hr.in" not in listed
+
+
+def test_an_older_target_gets_only_requests_that_need_no_check(make_broker):
+    near, _ = linked(make_broker, far_binary=BEFORE)
+    let([near], "read", allow=["view", "browse"])
+    assert browse_at_far(near, "pay.in").status == 200
+    assert run(near, "queue", "purge", "pay.in", "--all", "--at", "far").returncode == 1
+    let([near], "hr", queue="hr.>", deny=["browse"])
+    refused = browse_at_far(near, "hr.in")
+    assert refused.status == 403
+    assert ("runs a release before 0.5" if "POSTROAD_BEFORE" in os.environ else "lacks the right") in refused.message
+    assert near.api.must("POST", "at", "far", "queues", "hr.in", "purge", body={})["purged"] == 1
+
+
+def test_a_deny_holds_for_a_known_user_of_an_older_broker(make_broker):
+    near, far = linked(make_broker, near_binary=BEFORE)
+    let([near], "read", allow=["view", "browse"])
+    let([far], "hr", queue="hr.>", deny=["browse"])
+    assert [browse_at_far(near, queue).status for queue in ("pay.in", "hr.in")] == [200, 403]
+    assert near.api.must("POST", "at", "far", "queues", "hr.in", "purge", body={})["purged"] == 1
