@@ -72,6 +72,21 @@ def a_queue_that_only_the_sender_includes_crosses(make):
     return is_wanted and orders.accept(1) == ["order"]
 
 
+@probe("peer-include", before=True, after=False)
+def a_queue_that_no_defined_link_includes_crosses_the_link_of_the_peer(make):
+    a, b = make(name="A"), make(name="B")
+    for broker in (a, b):
+        broker.queues("orders", "shared")
+    a.link(b, "to-b", include=queues("shared"))
+    b.link(a, "to-a")
+    a.api.must("POST", "links", "to-b", "stop")
+    client = b.connect()
+    client.receiver("orders")
+    client.receiver("shared")
+    await_route(a, "shared")
+    return any(entry["name"] == "orders" for entry in a.api.must("GET", "network", "demand")["items"])
+
+
 def consumer_of_the_second_site(make, settings, fields):
     a, b = make(name="A"), make(name="B")
     for broker in (a, b):

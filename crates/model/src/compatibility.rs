@@ -264,4 +264,8 @@ behaviours! {
         before: "A new `ttl` or limit of a single queue or channel discards stored messages at once. The response says how many.",
         after: "Such a change is refused with the number of messages, until it is repeated with `--discard`.",
     }
+    PeerInclude("peer-include", V0_5, Scope::LinksWithInclude) {
+        before: "A link's `include` does not limit a connection that its peer opens under another link name.",
+        after: "Such a connection carries only what the links defined for that peer include.",
+    }
 }

@@ -27,6 +27,12 @@ pub(crate) struct Defined {
 pub(crate) fn apply_link(storage: &mut Storage, record: Record, durable: bool) {
     match record {
         Record::Begun { incarnation } => storage.state.links.incarnation = incarnation,
+        Record::Defined { name, definition: definition @ Definition::Link(_), made_by } => {
+            change_link(storage, &name, |storage| apply_defined(storage, name.clone(), definition, made_by));
+        }
+        Record::Undefined { noun: Noun::Link, name } => {
+            change_link(storage, &name, |storage| apply_undefined(storage, Noun::Link, name.clone()));
+        }
         Record::Defined { name, definition, made_by } => apply_defined(storage, name, definition, made_by),
         Record::Undefined { noun, name } => apply_undefined(storage, noun, name),
         Record::WayLearned { broker, queue } => {
@@ -41,11 +47,11 @@ pub(crate) fn apply_link(storage: &mut Storage, record: Record, durable: bool) {
                 taken.insert((queue, to, owner), keys);
             }
         }
-        Record::Met { link, name, id } => {
+        Record::Met { link, name, id } => change_link(storage, &link, |storage| {
             if let Some(link) = storage.state.links.named_mut(&link) {
                 link.met = Some((name, id));
             }
-        }
+        }),
         Record::GenerationMet { link, id, generation } => {
             if let Some(link) = storage.state.links.named_mut(&link) {
                 link.generation = Some((id, generation));
@@ -91,6 +97,19 @@ pub(crate) fn apply_link(storage: &mut Storage, record: Record, durable: bool) {
             }
         }
         other => unreachable!("{other:?} is no record about links"),
+    }
+}
+
+/// Applies a change of a link, and its effect on the other links to its former and its present peer.
+fn change_link(storage: &mut Storage, name: &str, change: impl FnOnce(&mut Storage)) {
+    let peer = |storage: &Storage| {
+        Some(storage.state.links.named(name)?.neighbour_name().unwrap_or(name).to_owned())
+    };
+    let before = peer(storage);
+    change(storage);
+    let after = peer(storage).filter(|after| before.as_ref() != Some(after));
+    for peer in before.into_iter().chain(after) {
+        super::peer::filters::share_filters(storage, &peer);
     }
 }
 

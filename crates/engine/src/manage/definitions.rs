@@ -137,6 +137,10 @@ pub(super) fn definition_response(
     let warnings = warnings.chain(topics::topic_warnings(state, noun, name));
     let bridge = BridgeSettings::unwrap(&defined.definition);
     let warnings = warnings.chain(bridge.into_iter().flat_map(|bridge| bridges::warnings(state, bridge)));
+    let link = state.links.named(name).filter(|_| noun == Noun::Link);
+    let warnings = warnings.chain(link.into_iter().flat_map(|link| link.settings.exclude_warnings()));
+    let warnings =
+        warnings.chain(link.and_then(|link| crate::link::peer::filters::inherited_filters(state, link)));
     let warnings = warnings.chain(state.user_warning(noun, name, created)).collect();
     let differs = compare::differences_of(state, noun, name);
     let view = DefinitionView { created, warnings, differs, ..definition_view(state, name, &defined) };

@@ -131,7 +131,7 @@ pub(super) fn enable_link(engine: &mut Engine, name: &str, enabled: bool) -> Res
     if let Some(link) = &mut link {
         link.is_draining = false;
         // Also those of a link that runs already.
-        link.warnings.retain(|_, _| !enabled);
+        link.warnings.retain(|concern, _| !enabled || *concern == connect::Concern::Exclude);
     }
     if let Some(link) = link.filter(|link| enabled && link.conn.is_none()) {
         link.call_now();

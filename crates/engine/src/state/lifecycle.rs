@@ -63,6 +63,7 @@ impl Engine {
         // A broker that was restored from an old copy must not seem older to its neighbours than it was.
         let incarnation = (self.state().links.incarnation + 1).max(started);
         self.storage().record(Record::Begun { incarnation }, true);
+        crate::link::peer::filters::share_all_filters(self.storage());
         gossip::make_network(&mut self.broker.storage.state);
         demand::find_made_queues(&mut self.broker.storage.state);
         topic::network::entry::note_role(self.storage(), started);

@@ -66,6 +66,29 @@ impl DestinationPattern {
         }
     }
 
+    /// The correction for a pattern that is written in another syntax, and so matches only a destination with this very name.
+    #[must_use]
+    pub fn misspelling(&self) -> Option<String> {
+        let dotted = self.pattern.strip_prefix(DOTTED);
+        let is_dotted = dotted.is_some() || self.kind == DestinationKind::Queue;
+        let ((separator, one, rest), (_, other_one, other_rest)) =
+            if is_dotted { (DOTS, SLASHES) } else { (SLASHES, DOTS) };
+        let text = dotted.unwrap_or(&self.pattern);
+        let is_partial = |level: &str| level.len() > 1 && (level.contains(one) || level.contains(rest));
+        let advice = if text.contains("://") {
+            "write the name without its prefix".to_owned()
+        } else if !text.split(['.', '/']).any(|level| level == other_one || level == other_rest) {
+            text.split(separator)
+                .any(is_partial)
+                .then(|| format!("a wildcard must be a whole level between '{separator}'"))?
+        } else if is_dotted {
+            "write * for one level between dots, and > for the rest".to_owned()
+        } else {
+            format!("write + and # for levels between slashes, or '{DOTTED}{text}' for levels between dots")
+        };
+        Some(format!("the pattern '{}' is not the wildcard that it looks like: {advice}", self.pattern))
+    }
+
     /// Whether it matches. Wildcards match no name that begins with `$`: those are the broker's own.
     #[must_use]
     pub fn matches(&self, kind: DestinationKind, name: &str) -> bool {

@@ -320,6 +320,14 @@ impl Settings for LinkSettings {
 }
 
 impl LinkSettings {
+    /// A warning for each pattern of `exclude` that keeps back less than it seems to (NET-607).
+    pub fn exclude_warnings(&self) -> impl Iterator<Item = String> {
+        self.exclude
+            .iter()
+            .filter_map(DestinationPattern::misspelling)
+            .map(|why| format!("in 'exclude', {why}"))
+    }
+
     fn bad_address(&self) -> Option<Fault> {
         if self.address.is_empty() && self.initiate == Initiate::Always {
             let advice = "write address = [\"amqp://HOST:PORT\"]";
@@ -359,6 +367,23 @@ mod tests {
         assert_eq!(backoff.delay_ms(u32::MAX, u32::MAX / 2), Some(30_000));
         let few = Backoff { max_attempts: 3, factor: 1.0, ..backoff };
         assert_eq!((few.delay_ms(2, u32::MAX / 2), few.delay_ms(3, 0)), (Some(1_000), None));
+    }
+
+    #[test]
+    fn an_exclude_in_another_syntax_gets_a_warning() {
+        let warnings = |pattern| LinkSettings { exclude: vec![pattern], ..link() }.exclude_warnings().count();
+        for text in ["A.>", ">", "A.*.B", "a/*", "A.#", "a+/b", "topic://a", "+/$dots/A.#", "+/$dots/A*"] {
+            assert_eq!(warnings(DestinationPattern::topic(text)), 1, "{text}");
+        }
+        for text in ["A.#", "#", "a/+", "a/>", "A*", "A.B>", "queue://A"] {
+            assert_eq!(warnings(DestinationPattern::queue(text)), 1, "{text}");
+        }
+        for text in ["#", "a/+/b", "A.B", "+/$dots/A.*.>"] {
+            assert_eq!(warnings(DestinationPattern::topic(text)), 0, "{text}");
+        }
+        for text in [">", "A.*.B", "a/b", "C++"] {
+            assert_eq!(warnings(DestinationPattern::queue(text)), 0, "{text}");
+        }
     }
 
     #[test]

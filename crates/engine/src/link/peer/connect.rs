@@ -63,6 +63,8 @@ pub(crate) enum Concern {
     Clock,
     /// Something else has the name of its transmission queue.
     Queue,
+    /// A pattern of its `exclude` is misspelt.
+    Exclude,
     /// Two brokers behind it have one name.
     Namesake,
     /// The neighbour lies about where messages come from.
@@ -143,6 +145,11 @@ pub(crate) struct Link {
     given_up: bool,
 }
 
+/// The warnings that follow from a link's settings alone.
+fn warnings_of(settings: &LinkSettings) -> BTreeMap<Concern, String> {
+    settings.exclude_warnings().take(1).map(|text| (Concern::Exclude, text)).collect()
+}
+
 impl Link {
     /// A link that has yet to call.
     pub(crate) fn new(key: LinkKey, name: Arc<str>, settings: Arc<LinkSettings>) -> Self {
@@ -150,13 +157,13 @@ impl Link {
             key,
             name,
             limits: settings.limits(),
+            warnings: warnings_of(&settings),
             settings,
             terms: None,
             peer_borders: Vec::new(),
             phase: Phase::Retrying,
             since: 0,
             reason: String::new(),
-            warnings: BTreeMap::new(),
             conn: None,
             is_draining: false,
             neighbour: None,
@@ -181,8 +188,8 @@ impl Link {
             (self.phase, self.reason) = (Phase::Retrying, String::new());
         }
         self.limits = settings.limits();
+        self.warnings = warnings_of(&settings);
         self.settings = settings;
-        self.warnings.clear();
         (self.next_call, self.failed, self.given_up) = (0, 0, false);
     }
 

@@ -91,9 +91,14 @@ pub(super) fn place_neighbour(storage: &mut Storage, neighbour: &Neighbour) -> R
     let Some(key) = waiting_link(&storage.state, hello)? else { return make_link_for(storage, hello) };
     let Some(link) = storage.state.links.table.get(&key) else { return Ok(key) };
     let (name, direction) = (link.name.to_string(), mirrored(hello.direction));
-    let made_by = storage.state.definitions.get(&(Noun::Link, name.clone())).map(|defined| defined.made_by);
-    if made_by == Some(MadeBy::FirstUse) && link.settings.direction != direction {
-        let settings = LinkSettings { direction, ..LinkSettings::clone(&link.settings) };
+    if is_made_for_caller(&storage.state, link) && link.settings.direction != direction {
+        // Its filters are inherited, and are not stored.
+        let settings = LinkSettings {
+            direction,
+            include: Vec::new(),
+            exclude: Vec::new(),
+            ..LinkSettings::clone(&link.settings)
+        };
         let definition = Definition::Link(Box::new(settings));
         if let Err(refusal) = links::check_strands_nothing(&storage.state, &name, &definition) {
             tracing::warn!(link = %name, error = %refusal, "messages wait until the neighbour's link receives again");

@@ -4,4 +4,5 @@ pub(crate) mod admin;
 pub(crate) mod connect;
 pub(crate) mod explain;
 pub(crate) mod fencing;
+pub(crate) mod filters;
 pub(crate) mod identity;
