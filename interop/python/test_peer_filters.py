@@ -77,4 +77,4 @@ def test_upgrade_check_names_the_links(pair):
     a.stop()
     stopped = json.loads(a.cli("upgrade", "check", str(a.data), "--json").stdout)["stopped"]
     reasons = {it["name"]: it["reason"] for it in reversed(stopped)}
-    assert "also excludes 'INBOX.#'" in reasons["B.to-a"] and "write * for one level" in reasons["to-b"]
+    assert "exclude 'INBOX.#'" in reasons["B.to-a"] and "write * for one level" in reasons["to-b"]

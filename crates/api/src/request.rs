@@ -48,6 +48,16 @@ pub struct Selection {
 
 postroad_model::described!(Selection);
 
+impl Selection {
+    /// Whether its selector asks for more than one message id, which `explain` also finds with `view` alone.
+    #[must_use]
+    pub fn reads_properties(&self) -> bool {
+        let filter = self.filter.as_deref().unwrap_or_default().trim();
+        let id = filter.strip_prefix("JMSMessageID = '").and_then(|rest| rest.strip_suffix('\''));
+        !filter.is_empty() && id.is_none_or(|id| id.contains('\''))
+    }
+}
+
 /// Which page of a browse. A page may hold fewer events than asked for, even none, though more follow.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Page {

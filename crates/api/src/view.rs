@@ -867,6 +867,8 @@ pub struct StatusView {
     pub links_warned: Vec<String>,
     /// Transmission queues with messages that no link serves, also those in which they wait for a way.
     pub unserved: Vec<String>,
+    /// Subscriptions that a missing permission stops; at most 100.
+    pub stopped: Vec<StoppedView>,
     /// Brokers that are away, for whose subscribers messages wait here.
     pub absent: Vec<AbsentView>,
     /// XA transactions that were prepared more than a minute ago.
@@ -891,6 +893,18 @@ pub struct StatusView {
     pub dead_letter_queue: String,
     /// Purges, and deletions of stores, under way.
     pub jobs: Vec<JobView>,
+}
+
+/// A definition that does not work as it is written.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct StoppedView {
+    /// Its kind.
+    pub noun: String,
+    /// Its name; `TOPIC::QUEUE` for a subscription.
+    pub name: String,
+    /// The reason.
+    pub reason: String,
 }
 
 /// Whether a user has a right, and why.

@@ -15,6 +15,7 @@ mod replies;
 pub(crate) mod requests;
 mod sharing;
 pub(crate) mod sight;
+pub(crate) mod stopped;
 mod users;
 
 use crate::admin::{Response, RightOn, RightView};
@@ -289,12 +290,15 @@ impl State {
     /// The decision for every client and operator.
     pub(crate) fn verdict(&self, principal: &str, right: Right, subject: &Subject) -> Verdict {
         let Some(policy) = self.policy(principal) else { return Verdict { allowed: true, entry: None } };
+        if self.is_foreign_temporary(policy.person, right, subject) {
+            return Verdict { allowed: false, entry: None };
+        }
         match subject {
             Subject::Queue(name) => match policy.decide(right, Resource::Queue(name)) {
                 granted if granted.allowed && self.wider_filling(principal, right, name).is_some() => {
                     Verdict { allowed: false, entry: None }
                 }
-                granted if granted.allowed => virtual_topic::guarded_topics(self, right, name)
+                granted if granted.allowed => virtual_topic::guarded_for_user(self, right, name)
                     .map(|topics| self.verdict(principal, Right::Receive, &topics))
                     .filter(|verdict| !verdict.allowed)
                     .unwrap_or(granted),
@@ -329,7 +333,7 @@ impl State {
             return refuse_unless(verdict, user, Right::Receive, &Subject::Topics(filter.to_owned()));
         }
         if let (Subject::Queue(queue), false) = (subject, verdict.allowed)
-            && let Some(topics) = virtual_topic::guarded_topics(self, right, queue)
+            && let Some(topics) = virtual_topic::guarded_for_user(self, right, queue)
             && self.policy(user).is_some_and(|it| it.decide(right, Resource::Queue(queue)).allowed)
         {
             return refuse_unless(verdict, user, Right::Receive, &topics);
@@ -425,24 +429,31 @@ impl State {
         }
     }
 
-    /// A subscription that a user directed into a queue needs `send` or `manage` there, unless the queue's name determines the topic.
+    /// Refuses a subscription for which [`State::may_fill`] is false.
     pub(crate) fn check_filling(&self, topics: &TopicReader) -> Result<(), Refusal> {
+        self.barred_queue(topics).map_or(Ok(()), |queue| self.check_right(&topics.user, Right::Send, &queue))
+    }
+
+    /// A subscription that a user directed into a queue needs `send` or `manage` there, unless the queue's name determines the topic.
+    fn may_fill(&self, topics: &TopicReader) -> bool {
+        self.barred_queue(topics).is_none()
+    }
+
+    fn barred_queue(&self, topics: &TopicReader) -> Option<Subject> {
         let TopicReader { user, to, filter, .. } = topics;
         if user.is_empty() || to.is_empty() || is_queue_of_topic(&unescape(to), filter) {
-            return Ok(());
+            return None;
         }
         let name = Address::parse(to, Some(Kind::Queue)).map_or_else(|_| to.clone(), |address| address.name);
         if replies::is_temporary(&name) {
             // It was checked at the start. The request that allowed it may be forgotten by now.
-            return Ok(());
+            return None;
         }
         let queue = Subject::Queue(name);
-        if self.verdict(user, Right::Send, &queue).entry.is_none()
-            && self.verdict(user, Right::Manage, &queue).allowed
-        {
-            return Ok(());
-        }
-        self.check_right(user, Right::Send, &queue)
+        let send = self.verdict(user, Right::Send, &queue);
+        let may_fill =
+            send.allowed || (send.entry.is_none() && self.verdict(user, Right::Manage, &queue).allowed);
+        (!may_fill).then_some(queue)
     }
 
     /// The part of a filter's topics that a user may have.
@@ -601,10 +612,12 @@ impl State {
                 "another token of the user has subscribed the queue to '{filter}', which this token may not receive"
             );
         } else if let Subject::Queue(queue) = subject
-            && let Some(topics) = virtual_topic::guarded_topics(self, right, queue)
+            && let Some(topics) = virtual_topic::guarded_for_user(self, right, queue)
             && !self.verdict(user, Right::Receive, &topics).allowed
         {
             "the queue belongs to a virtual topic, which the user may not receive".clone_into(&mut reason);
+        } else if self.person(user).is_some_and(|person| self.is_foreign_temporary(person, right, subject)) {
+            "only the user who created a temporary destination may read it".clone_into(&mut reason);
         } else if self.was_deleted(user) {
             reason.push_str(". The user is unknown, or has not logged in yet, so it has no groups");
         }

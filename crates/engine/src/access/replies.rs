@@ -145,6 +145,19 @@ impl State {
         Subject::Temporary(Box::new(ReplyTo { name: name.to_owned(), broker, is_topic }))
     }
 
+    /// Whether this is an attempt to read the temporary destination of another user.
+    pub(super) fn is_foreign_temporary(&self, person: Person<'_>, right: Right, subject: &Subject) -> bool {
+        let (Subject::Queue(name) | Subject::Topic(name) | Subject::Topics(name)) = subject else {
+            return false;
+        };
+        matches!(right, Right::Browse | Right::Receive)
+            && !person.is_admin()
+            && self
+                .temporary_named(name)
+                .and_then(Store::maker_user)
+                .is_some_and(|maker| maker != person.user)
+    }
+
     /// Whether somebody may send there without an entry that says so.
     pub(super) fn may_answer(&self, person: Person<'_>, to: &ReplyTo) -> bool {
         let is_own = || match &to.broker {

@@ -3,11 +3,13 @@
 use super::{Subject, refuse_unless};
 use crate::admin::{
     Backlog, ConsoleRequest, DeletedRequest, InterestRequest, MonitorRequest, NetworkRequest, ObjectChange,
-    PolicyRequest, Proposal, Request, Resend, SettingsView, StoreKind, TopicRequest, TransactionRequest,
+    PolicyRequest, Proposal, Request, Resend, Selection, SettingsView, StoreKind, TopicRequest,
+    TransactionRequest,
 };
 use crate::link::routing::no_route::WAY_QUEUE;
 use crate::manage::deleted;
 use crate::state::State;
+use crate::topic::virtual_topic;
 use postroad_access::Verdict;
 use postroad_model::address::{Address, Kind};
 use postroad_model::definition::Right::{Browse, Manage, Receive, Send, View};
@@ -54,21 +56,25 @@ impl Operator<'_> {
             R::PutChannel { name, settings } => self.put_channel(name, settings),
             R::PutQueue { name, settings, .. } => self.put_queue(name, settings),
             R::ShowStore { kind, name } => self.inspect(&store(*kind, name)),
-            R::DeleteStore { kind, name, .. }
-            | R::PurgeStore { kind, name, .. }
-            | R::CancelScheduled { kind, name, .. } => self.need(Manage, &store(*kind, name)),
+            R::PurgeStore { kind, name, selection } => self.manage_selected(&store(*kind, name), selection),
+            R::DeleteStore { kind, name, .. } | R::CancelScheduled { kind, name, .. } => {
+                self.need(Manage, &store(*kind, name))
+            }
             R::BrowseStore { kind, name, .. }
             | R::SearchStore { kind, name, .. }
             | R::ListScheduled { kind, name, .. } => self.need(Browse, &store(*kind, name)),
-            R::Resend { queue, to, .. } => self.resend(queue, to),
+            R::Resend { queue, selection, to } => self.resend(queue, selection, to),
             R::CreateObject { channel, name, settings } => self.put_object(channel, name, settings),
             R::ChangeObject { channel, name, change: ObjectChange::Settings(settings), .. } => {
                 self.need_for_object(Manage, channel)?;
                 self.put_object(channel, name, settings)
             }
-            R::ChangeObject { channel: name, .. }
-            | R::DeleteObject { channel: name, .. }
-            | R::PurgeObject { channel: name, .. } => self.need_for_object(Manage, name),
+            R::ChangeObject { channel: name, .. } | R::DeleteObject { channel: name, .. } => {
+                self.need_for_object(Manage, name)
+            }
+            R::PurgeObject { channel: name, selection, .. } => {
+                self.sources(name).try_for_each(|source| self.manage_selected(&source, selection))
+            }
             R::BrowseObject { channel: name, .. } => self.need_for_object(Browse, name),
             R::ShowObject { channel: name, .. } => self.sources(name).try_for_each(|it| self.inspect(&it)),
             R::Interest(
@@ -246,8 +252,10 @@ impl Operator<'_> {
             }
             C::Custody { kind, name, .. } => self.inspect(&store(*kind, name)),
             C::Body { kind, name, .. } => self.need(Browse, &store(*kind, name)),
-            C::Deleted(DeletedRequest::Undelete { number, name }) => self.deleted(*number, name.as_deref()),
-            C::Deleted(DeletedRequest::Forget { number }) => self.deleted(*number, None),
+            C::Deleted(DeletedRequest::Undelete { number, name }) => {
+                self.deleted(*number, true, name.as_deref())
+            }
+            C::Deleted(DeletedRequest::Forget { number }) => self.deleted(*number, false, None),
             C::Publications { .. } | C::Deleted(DeletedRequest::List) | C::Count(_) => FILTERED,
             C::Transactions(TransactionRequest::List) => self.inspect(&Subject::Broker),
             // The request carries the principal's permissions, and the other broker decides.
@@ -267,6 +275,7 @@ impl Operator<'_> {
             M::Destinations { .. } | M::Destination { .. } | M::Consumers { .. } => FILTERED,
             M::Totals => self.need(View, &Subject::Broker),
             M::Message { queue, .. } => self.need(Browse, &Subject::Queue(queue.clone())),
+            M::Provide { kind: StoreKind::Queue, name } => self.define_queue(name),
             M::Provide { kind, name } => self.need(Manage, &store(*kind, name)),
             // `manage::jobs` checks the destination of each message.
             M::Jobs { for_removal: false, .. } => self.need(Browse, &Subject::Any),
@@ -310,6 +319,19 @@ impl Operator<'_> {
         if self.verdict(second, subject).allowed { Ok(()) } else { self.need(first, subject) }
     }
 
+    /// The number of messages that a selector matches reveals their properties.
+    fn manage_selected(&self, subject: &Subject, selection: &Selection) -> Checked {
+        self.need(Manage, subject)?;
+        if selection.reads_properties() { self.need_either(Receive, Browse, subject) } else { Ok(()) }
+    }
+
+    /// The queue of a virtual topic is a subscription, and its settings decide where the publications go on to (VT-5).
+    fn define_queue(&self, name: &str) -> Checked {
+        self.need(Manage, &Subject::Queue(name.to_owned()))?;
+        let topics = virtual_topic::topics_to_receive(self.state, self.state.queue_meant(name));
+        topics.map_or(Ok(()), |topics| self.need(Receive, &topics))
+    }
+
     /// Reading settings is part of changing them.
     fn inspect(&self, subject: &Subject) -> Checked {
         self.need_either(View, Manage, subject)
@@ -337,16 +359,16 @@ impl Operator<'_> {
     }
 
     /// Each message's destination is checked when it is moved. Choosing the destination amounts to reading the messages.
-    fn resend(&self, queue: &str, to: &Resend) -> Checked {
+    fn resend(&self, queue: &str, selection: &Selection, to: &Resend) -> Checked {
         let queue = Subject::Queue(queue.to_owned());
-        self.need(Manage, &queue)?;
+        self.manage_selected(&queue, selection)?;
         let Resend::Forward(address) = to else { return Ok(()) };
         self.need_either(Receive, Browse, &queue)?;
         // A malformed address is reported for each message.
         Address::parse(address, None).map_or(Ok(()), |address| self.send_to(&address))
     }
 
-    fn deleted(&self, number: u64, new_name: Option<&str>) -> Checked {
+    fn deleted(&self, number: u64, is_restored: bool, new_name: Option<&str>) -> Checked {
         let deleted = deleted::find(self.state, number)?;
         let kind = if deleted.is_queue() { StoreKind::Queue } else { StoreKind::Channel };
         let subject = match kind {
@@ -357,6 +379,9 @@ impl Operator<'_> {
             // The usual refusal would reveal the name.
             let text = format!("deleted store {number} needs the permission 'manage' for its name");
             return Err(Refusal::new(Code::NotAuthorized, number.to_string(), text));
+        }
+        if deleted.is_queue() && is_restored {
+            self.define_queue(new_name.unwrap_or(&deleted.name))?;
         }
         let Some(renamed) = new_name.filter(|name| **name != *deleted.name).map(|name| store(kind, name))
         else {
@@ -384,37 +409,52 @@ impl Operator<'_> {
         if self.state.queue_meant(name) != name {
             self.need_literal(Send, name)?;
         }
-        let is_channel =
-            kind.is_none() && self.state.channels.contains_key(normalise_channel_name(name).as_str());
-        for target in
-            is_channel.then(|| channel(name)).into_iter().chain([self.state.subject_written(name, kind)])
-        {
+        for target in self.outlet_targets(name, kind) {
             self.need(Send, &target)?;
             // An outlet inherits nothing that discards messages, so naming it can change its settings.
             if self.state.protection_changes(name) {
                 self.need(Manage, &target)?;
             }
-            // Otherwise the setting would let its author read the source's messages.
-            if [Receive, Browse]
-                .iter()
-                .any(|right| self.state.verdict(self.principal, *right, &target).allowed)
-            {
-                self.need_either(Receive, Browse, source)?;
-            }
         }
-        Ok(())
+        self.may_divert(source, name, kind)
+    }
+
+    /// A user who may read an outlet could read the source's messages there.
+    fn may_divert(&self, source: &Subject, outlet: &str, kind: Option<Kind>) -> Checked {
+        let may_read = |target: Subject| {
+            [Receive, Browse].iter().any(|right| self.state.verdict(self.principal, *right, &target).allowed)
+        };
+        if self.outlet_targets(outlet, kind).any(may_read) {
+            self.need_either(Receive, Browse, source)
+        } else {
+            Ok(())
+        }
+    }
+
+    fn outlet_targets(&self, name: &str, kind: Option<Kind>) -> impl Iterator<Item = Subject> {
+        let is_channel =
+            kind.is_none() && self.state.channels.contains_key(normalise_channel_name(name).as_str());
+        is_channel.then(|| channel(name)).into_iter().chain([self.state.subject_written(name, kind)])
     }
 
     fn put_queue(&self, name: &str, new: &QueueSettings) -> Checked {
         let name = self.state.queue_meant(name);
         let source = Subject::Queue(name.to_owned());
-        self.need(Manage, &source)?;
+        self.define_queue(name)?;
         let default = &self.state.resolver().inherited(self.state.new_heir(name, MadeBy::Operator, false)).0;
         let stored = self.state.queues.get(name).map(|key| self.state.stores[*key].definition());
         let old: &QueueSettings = if let Some(StoreDefinition::Queue(old)) = &stored { old } else { default };
         // Such a queue attracts messages that are addressed to other names.
         if (new.transmission && !old.transmission) || (new.stream && !old.stream) {
             self.need(Manage, &Subject::Broker)?;
+        }
+        // These settings send messages to the outlets, whoever has chosen those.
+        let limits = |it: &QueueSettings| {
+            (it.ttl, it.expiry_default, it.expiry_max, it.capacity, it.max_bytes, it.honour_capacity)
+        };
+        if limits(new) != limits(old) {
+            new.expiry_queue.iter().try_for_each(|to| self.may_divert(&source, to, Some(Kind::Queue)))?;
+            new.dead_event_store.iter().try_for_each(|to| self.may_divert(&source, to, None))?;
         }
         // Each setting of a trigger decides what is written to the initiation queue, or how often.
         let trigger = new.active_trigger().filter(|new| Some(*new) != old.active_trigger());
@@ -438,6 +478,10 @@ impl Operator<'_> {
         let stored = key.map(|key| self.state.stores[*key].definition());
         let old: &ChannelSettings =
             if let Some(StoreDefinition::Channel(old)) = &stored { old } else { default };
+        let limits = |it: &ChannelSettings| (it.ttl, it.capacity, it.max_bytes, it.honour_capacity);
+        if limits(new) != limits(old) {
+            new.dead_event_store.iter().try_for_each(|to| self.may_divert(&source, to, None))?;
+        }
         self.outlet(&source, [new, old, default], None, |it| it.dead_event_store.as_deref())
     }
 
@@ -449,6 +493,10 @@ impl Operator<'_> {
         let default = &self.state.resolver().inherited(heir).0;
         let key = store.and_then(|store| self.state.find_object(*store, &Owner::Native, name));
         let old = key.map_or(default, |key| &*self.state.objects[&key].settings);
+        // Its backlog counts the events that the selector matches.
+        if new.selector.is_some() && new.selector != old.selector {
+            self.need_either(Receive, Browse, &source)?;
+        }
         self.outlet(&source, [new, old, default], Some(Kind::Queue), |it| it.expiry_queue.as_deref())?;
         self.outlet(&source, [new, old, default], Some(Kind::Queue), |it| {
             it.redelivery.dead_letter_queue.as_deref()

@@ -69,6 +69,7 @@ impl Engine {
             links_down: self.state().links.named_where(|link| !link.runs()),
             links_warned: self.state().links.named_where(|link| !link.warnings.is_empty()),
             unserved: network::unserved_queues(self.state()),
+            stopped: crate::access::stopped::subscriptions(self.state()).take(100).collect(),
             absent: retire::absent_brokers(self.state()),
             in_doubt: xa::count_in_doubt(self),
             mqtt_dropped_total: self.state().sessions.dropped.get(),

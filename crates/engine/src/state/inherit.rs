@@ -171,7 +171,13 @@ impl State {
 
     /// Whether a store would lose inherited settings if another store named it as an outlet.
     pub(crate) fn protection_changes(&self, name: &str) -> bool {
-        let Some(store) = self.named_store(name).and_then(|key| self.stores.peek(key)) else { return false };
+        let Some(store) = self.named_store(name).and_then(|key| self.stores.peek(key)) else {
+            let Some(heir) = self.new_heir(name, MadeBy::Operator, false) else { return false };
+            let [now, protected] = [heir, Heir { is_protected: true, ..heir }].map(|heir| {
+                without_inheritance(StoreDefinition::Queue(self.resolver().inherited(Some(heir)).0))
+            });
+            return now != protected;
+        };
         let Some(heir) = self.heir(&store) else { return false };
         let [now, protected] = [heir, Heir { is_protected: true, ..heir }].map(|heir| {
             without_inheritance(

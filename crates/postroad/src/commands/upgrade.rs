@@ -30,7 +30,7 @@ pub(crate) struct UpgradeCommand {
 enum UpgradeVerb {
     /// Read the data of a stopped broker, or a backup, as a start would, and change nothing
     ///
-    /// It also lists the links, queues and listeners that a higher 'compatibility' would affect.
+    /// It names the definitions that permissions or link filters stop. It also lists the links, queues and listeners that a higher 'compatibility' would affect.
     Check {
         /// A data directory, a backup, or a directory of backups: then the newest one is read
         #[arg(value_name = "DIR")]
@@ -60,7 +60,7 @@ impl UpgradeCommand {
         let changes: Vec<Value> = report.pending.iter().map(as_json).collect();
         let fields = json!({
             "version": version, "folder": folder, "stores": stores, "messages": messages,
-            "compatibility": report.compatibility, "changes": changes,
+            "compatibility": report.compatibility, "changes": changes, "stopped": report.stopped,
         });
         self.form.tell(&fields, &lines.join("\n"))
     }
@@ -86,6 +86,16 @@ fn as_json(PendingChange { change, links, queues, listeners }: &PendingChange) -
 fn describe(report: &UpgradeReport, has_config: bool, lines: &mut Vec<String>) {
     let proviso = if has_config { "" } else { ", unless its configuration file names another value" };
     lines.push(format!("the broker runs at compatibility {}{proviso}", report.compatibility));
+    if !has_config {
+        lines.push("permissions were not checked: --config names the users".to_owned());
+    }
+    if !report.stopped.is_empty() {
+        lines.push(
+            "\nat every compatibility value, these definitions do not work as they are written:".to_owned(),
+        );
+        let stopped = report.stopped.iter().map(|it| format!("  {} {}: {}", it.noun, it.name, it.reason));
+        lines.extend(stopped.map(|line| print::harmless(&line)));
+    }
     let is_pending =
         |value: &Compatibility| report.pending.iter().any(|pending| pending.change.since == *value);
     for value in Compatibility::ALL.into_iter().filter(is_pending) {

@@ -167,6 +167,7 @@ impl Visible {
             R::Retirement(view) => view.joins.clear(),
             R::Status(status) => {
                 status.jobs.retain(|job| self.address(&job.object));
+                status.stopped.clear();
                 status.unserved.retain(|queue| self.queue(queue));
             }
             // The engine has checked the resource that these are about.

@@ -151,8 +151,9 @@ pub(super) async fn purge(
     if dry_run {
         let newest = stores.app.admin.ask(ask::show_store(stores.kind, name.clone())).await?.last_event_id;
         let to = *selection.to.get_or_insert(newest);
-        let (purged, more) =
-            events::count(&stores.app.unrestricted(), (stores.kind, &name), &selection).await?;
+        // Counting by selector needs `browse`.
+        let app = if selection.reads_properties() { stores.app } else { stores.app.unrestricted() };
+        let (purged, more) = events::count(&app, (stores.kind, &name), &selection).await?;
         return Ok(Json(json!({ "purged": purged, "more": more, "to": to })));
     }
     events::purge(&stores.app, ask::purge_store(stores.kind, name, selection)).await

@@ -276,7 +276,7 @@ pub(crate) async fn until_policies_applied(handle: &AdminHandle) -> Result<(), A
 }
 
 /// The users with their groups; `None` where everybody is let in.
-fn people(config: &Config) -> Option<BTreeMap<String, Vec<String>>> {
+pub(super) fn people(config: &Config) -> Option<BTreeMap<String, Vec<String>>> {
     let users = config.users.iter().map(|user| (user.name.clone(), user.groups.clone()));
     (config.security.mode == SecurityMode::Secure).then(|| users.collect())
 }

@@ -2,7 +2,7 @@
 
 use crate::startup::offline::look;
 use crate::startup::storage::StorageError;
-use postroad_api::StatusView;
+use postroad_api::{StatusView, StoppedView};
 use postroad_config::{Config, Listener, Protocol};
 use postroad_model::compatibility::{Behaviour, Change, Compatibility, Scope};
 use std::path::Path;
@@ -19,6 +19,8 @@ pub struct UpgradeReport {
     pub compatibility: Compatibility,
     /// The changes that this value, or a higher one, would bring.
     pub pending: Vec<PendingChange>,
+    /// The definitions that permissions or filters stop at every value. Subscriptions are checked only with a configuration.
+    pub stopped: Vec<StoppedView>,
 }
 
 /// A change of behaviour, and the parts of one broker that it can affect.
@@ -63,6 +65,7 @@ pub fn check_upgrade(folder: &Path, config: Option<&Config>) -> Result<UpgradeRe
         status: StatusView { compatibility: compatibility.to_string(), ..engine.status() },
         compatibility,
         pending,
+        stopped: engine.stopped_definitions(config.and_then(super::define::people)),
     })
 }
 

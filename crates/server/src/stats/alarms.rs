@@ -9,7 +9,7 @@ use postroad_api::{Alarm, LinkState, Severity, StoreKind};
 use postroad_model::id::WallMs;
 
 /// All codes.
-pub(crate) const CODES: [&str; 28] = [
+pub(crate) const CODES: [&str; 29] = [
     "CERTIFICATE_EXPIRES",
     "CERTIFICATE_UNUSABLE",
     "DISK_FULL",
@@ -33,6 +33,7 @@ pub(crate) const CODES: [&str; 28] = [
     "XMITQ_UNSERVED",
     "BROKER_ABSENT",
     "JOIN_WAITS",
+    "SUBSCRIPTION_STOPPED",
     "TRANSACTION_IN_DOUBT",
     "CLIENT_STUCK",
     "MESSAGES_REFUSED",
@@ -85,6 +86,7 @@ pub(super) fn find(table: &Table) -> Vec<Alarm> {
     alarms.extend(
         table.status().into_iter().flat_map(|status| &status.absent).filter_map(|broker| absent(broker, now)),
     );
+    alarms.extend(table.status().into_iter().flat_map(|status| &status.stopped).map(|it| stopped(it, now)));
     alarms.extend(table.joins().filter_map(|join| waits(join, now)));
     alarms.extend(table.status().and_then(|status| in_doubt(status.in_doubt, now)));
     alarms.extend(table.clients().filter_map(|client| stuck(client, now)));
@@ -110,6 +112,7 @@ pub(super) fn over(alarm: &Alarm) -> String {
         "CLIENT_STUCK" => alarm.what.replace("stands still", "goes on, or has left"),
         "MESSAGES_REFUSED" => format!("{object} takes messages again"),
         "QUEUE_UNATTENDED" => format!("{object} has a consumer again, or is empty"),
+        "SUBSCRIPTION_STOPPED" => format!("Subscription {object} runs again, or was deleted"),
         "TRANSACTION_IN_DOUBT" => "No transaction is in doubt any more".to_owned(),
         "DEAD_LETTERS" => "No dead letters are left".to_owned(),
         "CERTIFICATE_EXPIRES" => "The certificate is renewed".to_owned(),
@@ -408,6 +411,20 @@ fn waits(join: &JoinLine, now: WallMs) -> Option<Alarm> {
         count: view.lag_events,
         ..Alarm::default()
     })
+}
+
+fn stopped(subscription: &postroad_api::StoppedView, now: WallMs) -> Alarm {
+    let postroad_api::StoppedView { name, reason, .. } = subscription;
+    Alarm {
+        code: "SUBSCRIPTION_STOPPED".into(),
+        severity: Severity::Warn,
+        noun: "subscription".into(),
+        object: name.clone(),
+        since: now,
+        what: format!("Subscription {name} is stopped"),
+        why: format!("Grant the permission, or delete the subscription: {reason}."),
+        ..Alarm::default()
+    }
 }
 
 fn in_doubt(count: u64, now: WallMs) -> Option<Alarm> {

@@ -44,6 +44,7 @@ const SENTENCES: &[(&str, Sentence)] = &[
     ("JOIN_WAITS", |(count, _), _| {
         counted(count, "join", "joins", if count == 1 { "waits." } else { "wait." })
     }),
+    ("SUBSCRIPTION_STOPPED", |_, _| "A missing permission stops subscriptions.".to_owned()),
     ("TRANSACTION_IN_DOUBT", |_, _| "XA transactions are in doubt.".to_owned()),
     ("DISK_LOW", |_, _| "The disk is almost full.".to_owned()),
     ("MEMORY_LOW", |_, _| "Memory is almost used up.".to_owned()),

@@ -58,9 +58,19 @@ pub(crate) fn rule_for<'a>(state: &'a State, queue: &str) -> Option<(&'a Virtual
 
 /// The topics on which a reader of a queue needs `receive`, too (VT-5).
 pub(crate) fn guarded_topics(state: &State, right: Right, queue: &str) -> Option<Subject> {
-    if !matches!(right, Right::Receive | Right::Browse) {
-        return None;
+    matches!(right, Right::Receive | Right::Browse).then(|| topics_to_receive(state, queue))?
+}
+
+/// The same for a client or operator, whose message would also auto-create the queue and so subscribe it.
+pub(crate) fn guarded_for_user(state: &State, right: Right, queue: &str) -> Option<Subject> {
+    match right {
+        Right::Send => topics_to_receive(state, queue).filter(|_| !state.queues.contains_key(queue)),
+        _ => guarded_topics(state, right, queue),
     }
+}
+
+/// The topics that fill a queue, if its rule asks for the permission on them.
+pub(crate) fn topics_to_receive(state: &State, queue: &str) -> Option<Subject> {
     let (_, topics) = rule_for(state, queue).filter(|(rule, _)| rule.needs_topic_permission)?;
     Some(if postroad_topics::has_wildcards(&topics) {
         Subject::Topics(topics)

@@ -1,0 +1,40 @@
+//! Definitions that a permission or a filter keeps from working, for alarms and for `upgrade check`.
+
+use crate::admin::StoppedView;
+use crate::engine::Engine;
+use crate::link::peer::filters::inherited_filters;
+use crate::state::State;
+use postroad_model::login::user_name;
+use std::collections::BTreeMap;
+
+/// The subscriptions whose user may not fill their queue (AU-9).
+pub(crate) fn subscriptions(state: &State) -> impl Iterator<Item = StoppedView> {
+    state.objects.values().filter(|_| state.knows_users()).filter_map(|object| {
+        let topics = object.settings.topics.as_ref().filter(|topics| !state.may_fill(topics))?;
+        let (user, queue) = (user_name(&topics.user), &topics.to);
+        Some(StoppedView {
+            noun: "subscription".to_owned(),
+            name: format!("{}::{queue}", topics.filter),
+            reason: format!("the user '{user}' lacks the permission 'send' for the queue '{queue}', which gets no publications"),
+        })
+    })
+}
+
+impl Engine {
+    /// The definitions that would not work as they are written, with these users of the configuration file and their groups.
+    #[must_use]
+    pub fn stopped_definitions(mut self, users: Option<BTreeMap<String, Vec<String>>>) -> Vec<StoppedView> {
+        self.storage().state.access.people = users;
+        let state = self.state();
+        let mut stopped: Vec<StoppedView> = subscriptions(state).collect();
+        for link in state.links.table.values() {
+            let reasons = inherited_filters(state, link).into_iter().chain(link.settings.exclude_warnings());
+            stopped.extend(reasons.map(|reason| StoppedView {
+                noun: "link".to_owned(),
+                name: link.name.to_string(),
+                reason,
+            }));
+        }
+        stopped
+    }
+}

@@ -1,0 +1,133 @@
+"""Indirect routes to messages need the permissions of direct ones (AU-28)."""
+
+import json
+
+import pytest
+
+from harness import Client, Refused, eventually, proves
+from harness.ports import free_ports
+from harness.rest import Rest
+
+ALL = ["send", "receive", "browse", "manage", "view"]
+CONFIG = """
+[[virtual_topic]]
+[[user]]
+name = "root"
+password = "p"
+[[user]]
+name = "pay"
+password = "p"
+groups = []
+"""
+
+
+@pytest.fixture
+def site(make_broker):
+    """A broker whose `team` is the REST client of the user `pay`, and whose `let` gives that user an entry."""
+    (port,) = free_ports(1)
+    listener = f'[[listener]]\nprotocol = "amqp"\naddress = "127.0.0.1:{port}"\ndialect = "activemq"\n'
+    broker = make_broker(CONFIG + listener, auto_create=True, broker='compatibility = "0.4"')
+    broker.dialect_port = port
+    broker.api.login = ("root", "p")
+    broker.team = Rest(broker.http_port)
+    broker.team.login = ("pay", "p")
+    broker.let = lambda name, **entry: broker.api.must("PUT", "authorities", name, body={"who": "user:pay", **entry})
+    broker.let("own", queue="pay.>", allow=ALL)
+    return broker
+
+
+def test_the_queue_of_a_virtual_topic_needs_receive_on_the_topic(site):
+    site.let("queues", queue="Consumer.pay.>", allow=ALL)
+    site.let("topics", topic="VirtualTopic.pay.>", allow=["receive"])
+    for team, status in (("pay", 2), ("hr", 4)):
+        queue = f"Consumer.pay.VirtualTopic.{team}"
+        assert site.team.call("PUT", "queues", f"{queue}.defined", body={}).status // 100 == status
+        assert site.team.call("POST", "messages", body={"to": f"queue://{queue}.sent"}).status // 100 == status
+        site.queues(f"{queue}.existing", "pay.gone")
+        assert site.team.call("PATCH", "queues", f"{queue}.existing", body={"ttl": "1s"}).status // 100 == status
+        site.team.must("POST", "messages", body={"to": f"{queue}.existing"})
+        site.team.must("POST", "queues", f"{queue}.existing", "purge", body={})
+        site.team.must("POST", "messages", body={"to": "pay.gone"})
+        site.team.must("DELETE", "queues", "pay.gone", query="?discard=true")
+        number = site.team.must("GET", "deleted")["items"][0]["number"]
+        assert site.team.call("POST", "deleted", number, "undelete", query=f"?name={queue}.restored").status // 100 == status
+    with pytest.raises(Refused):
+        site.connect(user="pay", password="p").sender("Consumer.pay.VirtualTopic.hr.attached", capability="queue")
+    names = [it["name"] for it in site.api.must("GET", "queues")["items"]]
+    assert [name for name in names if ".hr." in name] == ["Consumer.pay.VirtualTopic.hr.existing"]
+    proves("VT-5", "AU-28")
+
+
+def test_a_selector_needs_the_permission_to_read(site):
+    site.queues("hr.in")
+    site.channels("hr")
+    site.object("hr", "o")
+    site.let("queue", queue="hr.in", allow=["manage"])
+    site.let("channel", topic="hr", allow=["manage"])
+    guess = {"filter": "salary > 9000"}
+    requests = [
+        ("POST", "queues/hr.in/purge", guess),
+        ("POST", "queues/hr.in/purge?dry_run=true", guess),
+        ("POST", "queues/hr.in/purge", {"filter": "JMSMessageID = '' OR salary = '9000'"}),
+        ("POST", "channels/hr/purge", guess),
+        ("POST", "channels/hr/named-objects/o/purge", guess),
+        ("PUT", "channels/hr/named-objects/new", {"selector": guess["filter"]}),
+        ("POST", "dead-letters", {"queue": "hr.in", "action": "retry", **guess}),
+    ]
+
+    def statuses():
+        return [site.team.raw(method, f"/api/v1/{path}", body).status // 100 for method, path, body in requests]
+
+    assert statuses() == [4] * len(requests)
+    for selection in ({}, {"filter": "JMSMessageID = 'm'"}):
+        site.team.must("POST", "queues", "hr.in", "purge", body=selection)
+    site.let("queue", queue="hr.in", allow=["manage", "browse"])
+    site.let("channel", topic="hr", allow=["manage", "browse"])
+    assert statuses() == [2] * len(requests)
+
+
+def test_messages_are_not_expired_into_a_queue_that_their_manager_reads(site):
+    site.queues("pay.expired")
+    site.queues("hr.in", expiry_queue="pay.expired")
+    site.let("queue", queue="hr.in", allow=["manage"])
+    assert site.team.call("PATCH", "queues", "hr.in", body={"ttl": "1s"}).status == 403
+    site.team.must("PATCH", "queues", "hr.in", body={"max_priority": 5})
+
+
+def test_naming_a_future_queue_as_dead_letter_queue_does_not_remove_its_ttl(site):
+    site.api.must("PUT", "policies", "hr", body={"queue": "hr.>", "ttl": "1h"})
+    site.let("send", queue=">", allow=["send"])
+    assert site.team.call("PUT", "queues", "pay.in", body={"dead_letter_queue": "hr.future"}).status == 403
+    site.team.must("PUT", "queues", "pay.in", body={"dead_letter_queue": "shared.future"})
+
+
+def test_only_its_creator_and_administrators_browse_a_temporary_queue(site):
+    site.let("all", allow=["view", "browse"])
+    for owner, status in (("root", 403), ("pay", 200)):
+        replies = site.connect(user=owner, password="p").receiver(None, dynamic=True)
+        name = replies.link.remote_source.address.split("@")[0]
+        assert site.team.call("GET", "queues", name, "browse").status == status
+        site.api.must("GET", "queues", name, "browse")
+    proves("AU-16")
+
+
+def test_a_stopped_subscription_raises_an_alarm_and_is_named_by_upgrade_check(site):
+    site.queues("hr.in")
+    site.let("topics", topic="status.>", allow=["receive"])
+    site.let("queue", queue="hr.in", allow=["send", "receive"])
+    with Client(site.dialect_port, user="pay", password="p") as client:
+        client.receiver("status.x::hr.in")
+
+    def alarms():
+        return [it["object"] for it in site.api.must("GET", "overview")["alarms"] if it["code"] == "SUBSCRIPTION_STOPPED"]
+
+    site.let("queue", queue="hr.in", allow=["receive"])
+    eventually(alarms, ["status.x::hr.in"])
+    site.stop()
+    report = site.cli("upgrade", "check", str(site.data), "--config", str(site.config), "--json")
+    assert [it["name"] for it in json.loads(report.stdout)["stopped"]] == ["status.x::hr.in"]
+    site.start()
+    eventually(alarms, ["status.x::hr.in"])
+    site.let("queue", queue="hr.in", allow=["send", "receive"])
+    eventually(alarms, [])
+    proves("AU-9")
