@@ -56,6 +56,27 @@ def test_a_full_file_is_rotated_and_a_failed_write_is_logged(make_site):
     eventually(lambda: "an audit record was not stored" in site.tail())
 
 
+def test_one_user_does_not_rotate_the_records_of_another_away(make_site):
+    site = make_site()
+    site.queues("earlier")
+    flood = json.dumps({"user": "team", "action": "x" * 4000}) + "\n"
+    for _ in range(7):
+        with (site.data / "audit.jsonl").open("a") as file:
+            file.write(flood * 2100)
+        site.queues("later")
+    files = sorted(site.data.glob("audit.*"))
+    assert len(files) == 5 and all(path.stat().st_size < 9 << 20 for path in files)
+    own = [it["resource"] for path in files for it in records(site, path.name) if it["user"] == "root"]
+    assert sorted(own) == ["queues/earlier"] + ["queues/later"] * 7
+
+
+def test_a_record_has_a_bounded_size(make_site):
+    site = make_site()
+    site.api.must("DELETE", "topic-strings", "ä" * 5000, "retained")
+    (record,) = records(site, "audit.jsonl")
+    assert record["resource"].startswith("topic-strings/ää") and (site.data / "audit.jsonl").stat().st_size < 2000
+
+
 def test_the_audit_queue_survives_a_failover(make_site):
     cluster = Cluster(make_site)
     survivor = cluster.followers()[0]

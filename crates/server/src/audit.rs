@@ -7,18 +7,24 @@ use crate::handoff::admin::{AdminError, AdminHandle};
 use crate::stats::{Statistics, append_lines, json_message};
 use postroad_api::{Notice, ask};
 use postroad_config::{Config, SecurityMode};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use serde_json::json;
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{fs, io};
 use tokio::sync::{mpsc, oneshot, watch};
 
+/// The file of changes.
+const CHANGES: &str = "audit.jsonl";
 /// Records that may wait for the disk.
 const BACKLOG: usize = 4_096;
 /// The size at which a file is rotated, and the number of rotated files.
 const FILE_BYTES: u64 = 8 << 20;
 const ROTATED: u32 = 4;
+/// Bytes of a text in a record. Requests can have names of any length.
+const TEXT_BYTES: usize = 512;
 /// How long the engine may take to store a batch. On a full disk it may never respond.
 const STORE_WITHIN: Duration = Duration::from_secs(4);
 
@@ -52,8 +58,27 @@ impl Record {
         let user = caller.map_or("an operator", |caller| &caller.user).to_owned();
         let peer = caller.map(|caller| caller.via.peer.to_string()).unwrap_or_default();
         let protocol = caller.map_or("link", |caller| caller.via.protocol.as_str());
+        let (action, resource) = (bounded(action), bounded(resource));
         Self { time: since_1970(), kind, user, peer, protocol, action, resource, count: None }
     }
+
+    /// Adds to the action what the request or its response said.
+    pub(crate) fn add_detail(&mut self, detail: &str) {
+        self.action = format!("{}: {}", self.action, bounded(detail.to_owned()));
+    }
+}
+
+fn bounded(mut text: String) -> String {
+    if text.len() > TEXT_BYTES {
+        text.truncate(text.floor_char_boundary(TEXT_BYTES));
+        text.push('…');
+    }
+    text
+}
+
+/// Writes the record of a change at a cluster member that runs no engine.
+pub(crate) async fn write_without_engine(directory: &Path, record: Record) {
+    save(directory.join(CHANGES), vec![record]).await;
 }
 
 struct Pending {
@@ -138,24 +163,10 @@ impl Writer {
             }
             let records = batch.iter().map(|pending| pending.record.clone());
             let (changes, others) = records.partition(|record| record.kind == Kind::Change);
-            self.save("audit.jsonl", changes).await;
-            self.save("audit-access.jsonl", others).await;
+            save(self.directory.join(CHANGES), changes).await;
+            save(self.directory.join("audit-access.jsonl"), others).await;
             futures_util::future::join_all(batch.iter().map(|pending| self.send(&admin, &pending.record)))
                 .await;
-        }
-    }
-
-    async fn save(&self, name: &str, records: Vec<Record>) {
-        if records.is_empty() {
-            return;
-        }
-        let path = self.directory.join(name);
-        let lines = records.clone();
-        let written = tokio::task::spawn_blocking(move || append(&path, &lines)).await;
-        if let Err(error) = written.map_err(io::Error::other).flatten() {
-            for record in &records {
-                log_failure(record, &error.to_string());
-            }
         }
     }
 
@@ -170,9 +181,63 @@ impl Writer {
     }
 }
 
+async fn save(path: PathBuf, records: Vec<Record>) {
+    if records.is_empty() {
+        return;
+    }
+    let lines = records.clone();
+    let written = tokio::task::spawn_blocking(move || append(&path, &lines)).await;
+    if let Err(error) = written.map_err(io::Error::other).flatten() {
+        for record in &records {
+            log_failure(record, &error.to_string());
+        }
+    }
+}
+
+/// Merges a file into the oldest one. Each user keeps its newest records within an equal share of the size, and what one user does not
+/// need goes to the others. So nobody can rotate the records of a less active user away.
+fn merge_into_oldest(newer: &Path, oldest: &Path) -> io::Result<()> {
+    #[derive(Default, Deserialize)]
+    struct Author {
+        user: String,
+    }
+    let mut bytes = fs::read(oldest)?;
+    bytes.extend(fs::read(newer)?);
+    let author = |line| serde_json::from_slice::<Author>(line).unwrap_or_default().user;
+    let lines: Vec<_> =
+        bytes.split_inclusive(|byte| *byte == b'\n').map(|line| (author(line), line)).collect();
+    // A line's rank is the size of its user's newer lines.
+    let (mut newer_bytes, mut ranked) = (BTreeMap::<&str, usize>::new(), Vec::new());
+    for (index, (user, line)) in lines.iter().enumerate().rev() {
+        let rank = newer_bytes.entry(user).or_default();
+        ranked.push((*rank, index));
+        *rank += line.len();
+    }
+    ranked.sort_by_key(|(rank, _)| *rank);
+    let (mut size, mut kept) = (0, BTreeSet::new());
+    for (_, index) in ranked {
+        if size >= FILE_BYTES {
+            break;
+        }
+        size += lines[index].1.len() as u64;
+        kept.insert(index);
+    }
+    let merged = oldest.with_extension("new");
+    let mut file = fs::File::create(&merged)?;
+    // The records name users and destinations.
+    file.set_permissions(fs::metadata(oldest)?.permissions())?;
+    file.write_all(&kept.into_iter().map(|index| lines[index].1).collect::<Vec<_>>().concat())?;
+    file.sync_data()?;
+    fs::rename(merged, oldest)?;
+    fs::remove_file(newer)
+}
+
 fn append(path: &Path, records: &[Record]) -> io::Result<()> {
     if fs::metadata(path).is_ok_and(|file| file.len() >= FILE_BYTES) {
         let rotated = |number: u32| path.with_extension(format!("{number}.jsonl"));
+        if rotated(ROTATED - 1).exists() && rotated(ROTATED).exists() {
+            merge_into_oldest(&rotated(ROTATED - 1), &rotated(ROTATED))?;
+        }
         for number in (1..ROTATED).rev().filter(|number| rotated(*number).exists()) {
             fs::rename(rotated(number), rotated(number + 1))?;
         }

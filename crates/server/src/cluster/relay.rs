@@ -60,6 +60,8 @@ pub(crate) struct Relay {
     pub(super) sync: Arc<Histogram>,
     /// Checks the logins of a forced site switch.
     logins: Logins,
+    /// The data directory, for the audit record of that switch.
+    directory: Arc<std::path::Path>,
     name: Arc<str>,
     machine: Machine,
     started: Instant,
@@ -80,6 +82,7 @@ impl Relay {
             places: Arc::new(Connections::new(places)),
             sync: Arc::default(),
             logins: Logins::new(config.security.mode, Users::default()),
+            directory: config.data_dir.as_path().into(),
             name: config.broker.name.as_str().into(),
             machine: Machine::of(config),
             started: Instant::now(),
@@ -213,7 +216,8 @@ impl Relay {
                 None => ask_leader(relay, request).await,
             }
         };
-        let leaderless = Leaderless::new(gate.clone(), self.logins.clone(), is_loopback);
+        let leaderless =
+            Leaderless::new(gate.clone(), self.logins.clone(), is_loopback, Arc::clone(&self.directory));
         let sites = async move |relay: State<Self>, request: Request| {
             let has_leader = relay.leader.borrow().is_some();
             if has_leader { ask_leader(relay, request).await } else { leaderless.respond(request).await }

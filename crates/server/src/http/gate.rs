@@ -125,7 +125,7 @@ async fn run_recorded(app: App, mut record: Record, mut request: Request, next: 
         return Ok(Response::from_parts(parts, body));
     }
     if let Some(detail) = parts.extensions.get().map(|Noted(text)| text.as_str()).or_else(|| said.get()) {
-        record.action = format!("{}: {detail}", record.action);
+        record.add_detail(detail);
     }
     record.count = match record.kind {
         Kind::Send => Some(1),

@@ -54,7 +54,7 @@ pub(super) async fn by_password(
     logins: &Logins,
     any_host: bool,
     request: Request,
-) -> Result<(Option<String>, Request), ApiError> {
+) -> Result<(Option<Caller>, Request), ApiError> {
     if is_foreign(request.headers()) {
         return Err(foreign_page(&request));
     }
@@ -66,7 +66,7 @@ pub(super) async fn by_password(
     } else {
         let via = Via { protocol: Protocol::Http, peer: Origin::of(&request).peer };
         let (user, password) = credentials(logins, request.headers()).ok_or_else(ApiError::login_required)?;
-        Some(logins.log_in(&user, &password, via).await.map_err(ApiError::login_refused)?.user)
+        Some(logins.log_in(&user, &password, via).await.map_err(ApiError::login_refused)?)
     };
     if request.extensions().get::<Visitor>().is_some_and(|visitor| !visitor.admit()) {
         return Err(ApiError::unavailable("too many HTTP connections: close some, or try again"));

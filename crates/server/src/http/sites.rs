@@ -4,6 +4,7 @@ use super::body::{NoParams, Params};
 use super::errors::{ApiError, ApiResult};
 use super::members::{busy, gate_of};
 use super::{App, guard};
+use crate::audit::{self, Kind, Record};
 use crate::auth::login::{Logins, Users};
 use crate::cluster::fencing::GENERATION;
 use crate::cluster::takeover::{self, Refused};
@@ -131,11 +132,18 @@ pub(crate) struct Leaderless {
     /// The users that `logins` has.
     administrators: Arc<Mutex<BTreeMap<String, UserSettings>>>,
     is_loopback: bool,
+    /// The data directory, for the audit log.
+    directory: Arc<std::path::Path>,
 }
 
 impl Leaderless {
-    pub(crate) fn new(gate: MemberGate, logins: Logins, is_loopback: bool) -> Self {
-        Self { gate, logins, administrators: Arc::default(), is_loopback }
+    pub(crate) fn new(
+        gate: MemberGate,
+        logins: Logins,
+        is_loopback: bool,
+        directory: Arc<std::path::Path>,
+    ) -> Self {
+        Self { gate, logins, administrators: Arc::default(), is_loopback, directory }
     }
 
     pub(crate) async fn respond(&self, request: Request) -> Response {
@@ -162,7 +170,7 @@ impl Leaderless {
             return Ok(no_quorum(self.gate.transport()));
         }
         self.follow_users();
-        let (user, request) = guard::by_password(&self.logins, !self.is_loopback, request).await?;
+        let (caller, request) = guard::by_password(&self.logins, !self.is_loopback, request).await?;
         let (mut parts, _) = request.into_parts();
         if parts.method.is_safe() {
             let items = self.gate.ask(FromMember::Sites).await?;
@@ -177,10 +185,25 @@ impl Leaderless {
             Err(rejection) => return Err(ApiError::bad_value("site", "site", rejection.body_text())),
         };
         if !dry_run {
+            let user = caller.as_ref().map(|caller| &caller.user);
             tracing::warn!(site = shorten(&site), user, "an operator forces a site switch");
         }
-        // A task of its own: a caller who hangs up must not leave the members frozen.
-        match tokio::spawn(takeover::force(self.gate.clone(), site.clone(), dry_run)).await? {
+        let (action, resource) =
+            (format!("Force site {site} to become the active one"), format!("sites/{site}/switch"));
+        let record = caller
+            .filter(|_| !dry_run)
+            .map(|caller| Record::new(Kind::Change, Some(&caller), action, resource));
+        let (forced, directory) =
+            (takeover::force(self.gate.clone(), site.clone(), dry_run), Arc::clone(&self.directory));
+        // A task of its own: a caller who hangs up must not leave the members frozen, or the switch without its record.
+        let recorded = tokio::spawn(async move {
+            let switch = forced.await?;
+            if let Some(record) = record {
+                audit::write_without_engine(&directory, record).await;
+            }
+            Ok(switch)
+        });
+        match recorded.await? {
             Ok(switch) => Ok(Json(switch).into_response()),
             Err(why @ Refused::HasLeader(_)) => Err(ApiError::unavailable(refused(&site, &why).message())),
             Err(why) => Err(refused(&site, &why)),
