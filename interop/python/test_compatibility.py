@@ -83,8 +83,12 @@ def a_queue_that_no_defined_link_includes_crosses_the_link_of_the_peer(make):
     client = b.connect()
     client.receiver("orders")
     client.receiver("shared")
-    await_route(a, "shared")
-    return any(entry["name"] == "orders" for entry in a.api.must("GET", "network", "demand")["items"])
+
+    def has_route(queue):
+        return any(route["state"] == "open" for route in a.api.must("GET", "network", "routes", queue)["items"])
+
+    eventually(lambda: has_route("shared"))
+    return has_route("orders")
 
 
 def consumer_of_the_second_site(make, settings, fields):

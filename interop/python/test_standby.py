@@ -2,7 +2,6 @@
 
 import http.client
 import json
-import re
 import uuid
 
 import pytest
@@ -250,7 +249,8 @@ def test_only_an_administrator_forces_a_switch(make_sites, monkeypatch):
         assert west.api.call("POST", "sites", "west", "switch", query="?force=true").status == 401
     must(west, "site", "switch", "west", "--force")
     assert west.api.call("GET", "forks").status == 403
-    assert re.search(r'"user":"admin".*"resource":"sites/west/switch"', (west.data / "audit.jsonl").read_text())
+    record = json.loads((west.data / "audit.jsonl").read_text())
+    assert (record["user"], record["resource"]) == ("admin", "sites/west/switch")
 
 
 def test_three_plus_three_switch_back_and_forth(make_sites):
