@@ -47,11 +47,7 @@ pub(crate) fn apply_link(storage: &mut Storage, record: Record, durable: bool) {
                 taken.insert((queue, to, owner), keys);
             }
         }
-        Record::Met { link, name, id } => change_link(storage, &link, |storage| {
-            if let Some(link) = storage.state.links.named_mut(&link) {
-                link.met = Some((name, id));
-            }
-        }),
+        Record::Met { link, name, id } => apply_met(storage, &link, name, id),
         Record::GenerationMet { link, id, generation } => {
             if let Some(link) = storage.state.links.named_mut(&link) {
                 link.generation = Some((id, generation));
@@ -111,6 +107,14 @@ fn change_link(storage: &mut Storage, name: &str, change: impl FnOnce(&mut Stora
     for peer in before.into_iter().chain(after) {
         super::peer::filters::share_filters(storage, &peer);
     }
+}
+
+fn apply_met(storage: &mut Storage, link: &str, name: String, id: BrokerId) {
+    change_link(storage, link, |storage| {
+        if let Some(link) = storage.state.links.named_mut(link) {
+            link.met = Some((name, id));
+        }
+    });
 }
 
 fn apply_defined(storage: &mut Storage, name: String, definition: Definition, made_by: MadeBy) {
