@@ -182,7 +182,9 @@ pub(crate) fn move_message(
     let on_disk = entry.on_disk();
     let event = entry.event().clone();
     let facts = Facts { expires: store.leaves_at(&event), stays_on_disk: on_disk, ..Facts::of(&event) };
-    let extra = Extra { report: extra.report.with_maybe_sent(store.was_maybe_sent(entry)), ..extra };
+    // A transmission queue's mark counts here: the peer may have got the message, too.
+    let maybe_sent = store.was_maybe_sent(entry) || (on_disk && id <= store.sent_before_start);
+    let extra = Extra { report: extra.report.with_maybe_sent(maybe_sent), ..extra };
     let added = store.outcome_annotations.get(id).map(|added| added.section.clone());
     let new = broker.store_event(to, event.body, &facts, Some(Arc::new(extra)));
     receive::keep_tries(&mut broker.storage, to, new, Tries { failed, counted });
