@@ -262,7 +262,7 @@ def use_what_was_granted_remotely(site):
                     assert response.status == (200 if site.may(right, leaf) else 403), (right, spelling, response)
 
 
-@pytest.mark.parametrize(("seed", "entry", "restricted_at"), [(1, "B", "entry"), (2, "L", "target")])
+@pytest.mark.parametrize(("seed", "entry", "restricted_at"), [(1, "B", "entry"), (1, "L", "target"), (2, "L", "both")])
 def test_a_team_has_no_more_through_other_brokers(make_broker, seed, entry, restricted_at):
     site = Site(make_broker, seed, broker='compatibility = "0.4"')
     peer = link_to(site, make_broker)[entry]
