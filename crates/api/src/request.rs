@@ -48,6 +48,16 @@ pub struct Selection {
 
 postroad_model::described!(Selection);
 
+impl Selection {
+    /// Whether its selector asks for more than one message id, which `explain` also finds with `view` alone.
+    #[must_use]
+    pub fn reads_properties(&self) -> bool {
+        let filter = self.filter.as_deref().unwrap_or_default().trim();
+        let id = filter.strip_prefix("JMSMessageID = '").and_then(|rest| rest.strip_suffix('\''));
+        !filter.is_empty() && id.is_none_or(|id| id.contains('\''))
+    }
+}
+
 /// Which page of a browse. A page may hold fewer events than asked for, even none, though more follow.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Page {
@@ -124,6 +134,17 @@ pub enum ObjectChange {
     Detached,
 }
 
+/// Where a principal has logged in.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Origin {
+    /// At this broker.
+    Local,
+    /// At another broker, where it has these permissions.
+    Peer(std::sync::Arc<postroad_access::Grants>),
+    /// At a broker before 0.5, which sends only `USER@BROKER`.
+    OlderPeer,
+}
+
 /// One request of an operator.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Request {
@@ -131,8 +152,15 @@ pub enum Request {
     As {
         /// The principal.
         principal: String,
+        /// Where it has logged in.
+        origin: Origin,
         /// The request.
         request: Box<Request>,
+    },
+    /// Asks for the permissions that a principal's request takes to another broker.
+    Grants {
+        /// The principal.
+        principal: String,
     },
     /// Asks which names a principal may see.
     Visibility {
@@ -609,6 +637,7 @@ impl Request {
             other => matches!(
                 other,
                 Self::Visibility { .. }
+                    | Self::Grants { .. }
                     | Self::ExplainRight { .. }
                     | Self::AdmitCompanyUser { .. }
                     | Self::SetCompanySources(_)

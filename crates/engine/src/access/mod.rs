@@ -10,10 +10,12 @@ mod company;
 pub(crate) mod limits;
 mod neighbours;
 pub(crate) mod redaction;
+mod remote;
 mod replies;
 pub(crate) mod requests;
 mod sharing;
 pub(crate) mod sight;
+pub(crate) mod stopped;
 mod users;
 
 use crate::admin::{Response, RightOn, RightView};
@@ -53,6 +55,8 @@ pub(crate) struct Access {
     people: Option<BTreeMap<String, Vec<String>>>,
     /// The groups of the users of a directory or a token issuer.
     company: company::CompanyUsers,
+    /// The user of another broker whose request is being carried out.
+    remote: Option<remote::RemoteUser>,
     /// The temporary queues that users may answer to.
     requests: replies::Requests,
     /// What users with limits have used up.
@@ -221,6 +225,9 @@ impl State {
     /// The facts about a user that rights depend on; `None` if he may do everything. A bridge may: only a manager of the
     /// whole broker can define one.
     fn person<'a>(&'a self, user: &'a str) -> Option<Person<'a>> {
+        if let Some(remote) = self.remote_user(user) {
+            return Some(remote.person());
+        }
         let groups = self.groups_of(user)?;
         Some(Person { user: user_name(user), groups })
             .filter(|person| !person.is_admin() && !user.starts_with(BRIDGE_CLIENT))
@@ -269,18 +276,29 @@ impl State {
 
     /// The policy for a principal; `None` if it may do everything.
     fn policy<'a>(&'a self, principal: &'a str) -> Option<Policy<'a, Self>> {
-        Some(Policy { entries: &self.access.entries, catalog: self, person: self.person(principal)? })
+        if let Some(remote) = self.remote_user(principal) {
+            return Some(remote.policy(self));
+        }
+        Some(Policy {
+            entries: &self.access.entries,
+            catalog: self,
+            person: self.person(principal)?,
+            home: None,
+        })
     }
 
     /// The decision for every client and operator.
     pub(crate) fn verdict(&self, principal: &str, right: Right, subject: &Subject) -> Verdict {
         let Some(policy) = self.policy(principal) else { return Verdict { allowed: true, entry: None } };
+        if self.is_foreign_temporary(policy.person, right, subject) {
+            return Verdict { allowed: false, entry: None };
+        }
         match subject {
             Subject::Queue(name) => match policy.decide(right, Resource::Queue(name)) {
                 granted if granted.allowed && self.wider_filling(principal, right, name).is_some() => {
                     Verdict { allowed: false, entry: None }
                 }
-                granted if granted.allowed => virtual_topic::guarded_topics(self, right, name)
+                granted if granted.allowed => virtual_topic::guarded_for_user(self, right, name)
                     .map(|topics| self.verdict(principal, Right::Receive, &topics))
                     .filter(|verdict| !verdict.allowed)
                     .unwrap_or(granted),
@@ -291,6 +309,10 @@ impl State {
             Subject::DeletedChannel(name) => policy.decide(right, Resource::DeletedChannel(name)),
             Subject::Broker => policy.decide(right, Resource::Broker),
             Subject::Any => Verdict { allowed: policy.allows_any(right), entry: None },
+            Subject::Temporary(to) if policy.home.is_some() => policy.decide(
+                right,
+                if to.is_topic { Resource::Topic(&to.name) } else { Resource::Queue(&to.name) },
+            ),
             Subject::Temporary(_) => self.verdict_of(policy.person, right, subject),
         }
     }
@@ -311,7 +333,7 @@ impl State {
             return refuse_unless(verdict, user, Right::Receive, &Subject::Topics(filter.to_owned()));
         }
         if let (Subject::Queue(queue), false) = (subject, verdict.allowed)
-            && let Some(topics) = virtual_topic::guarded_topics(self, right, queue)
+            && let Some(topics) = virtual_topic::guarded_for_user(self, right, queue)
             && self.policy(user).is_some_and(|it| it.decide(right, Resource::Queue(queue)).allowed)
         {
             return refuse_unless(verdict, user, Right::Receive, &topics);
@@ -407,24 +429,31 @@ impl State {
         }
     }
 
-    /// A subscription that a user directed into a queue needs `send` or `manage` there, unless the queue's name determines the topic.
+    /// Refuses a subscription for which [`State::may_fill`] is false.
     pub(crate) fn check_filling(&self, topics: &TopicReader) -> Result<(), Refusal> {
+        self.barred_queue(topics).map_or(Ok(()), |queue| self.check_right(&topics.user, Right::Send, &queue))
+    }
+
+    /// A subscription that a user directed into a queue needs `send` or `manage` there, unless the queue's name determines the topic.
+    fn may_fill(&self, topics: &TopicReader) -> bool {
+        self.barred_queue(topics).is_none()
+    }
+
+    fn barred_queue(&self, topics: &TopicReader) -> Option<Subject> {
         let TopicReader { user, to, filter, .. } = topics;
         if user.is_empty() || to.is_empty() || is_queue_of_topic(&unescape(to), filter) {
-            return Ok(());
+            return None;
         }
         let name = Address::parse(to, Some(Kind::Queue)).map_or_else(|_| to.clone(), |address| address.name);
         if replies::is_temporary(&name) {
             // It was checked at the start. The request that allowed it may be forgotten by now.
-            return Ok(());
+            return None;
         }
         let queue = Subject::Queue(name);
-        if self.verdict(user, Right::Send, &queue).entry.is_none()
-            && self.verdict(user, Right::Manage, &queue).allowed
-        {
-            return Ok(());
-        }
-        self.check_right(user, Right::Send, &queue)
+        let send = self.verdict(user, Right::Send, &queue);
+        let may_fill =
+            send.allowed || (send.entry.is_none() && self.verdict(user, Right::Manage, &queue).allowed);
+        (!may_fill).then_some(queue)
     }
 
     /// The part of a filter's topics that a user may have.
@@ -544,8 +573,8 @@ impl State {
     /// Answers an operator who asks whether a user has a right.
     pub(crate) fn right_of(&self, user: &str, right: Right, on: RightOn) -> Result<Response, Refusal> {
         let subject = self.subject_meant(on, right)?;
-        let user =
-            if user.starts_with(company::DIRECTORY_USER) { user.to_lowercase() } else { user.to_owned() };
+        let is_of_directory = user.starts_with(company::DIRECTORY_USER) && self.remote_user(user).is_none();
+        let user = if is_of_directory { user.to_lowercase() } else { user.to_owned() };
         Ok(Response::Right(Box::new(self.explain_right(&user, right, &subject))))
     }
 
@@ -583,10 +612,12 @@ impl State {
                 "another token of the user has subscribed the queue to '{filter}', which this token may not receive"
             );
         } else if let Subject::Queue(queue) = subject
-            && let Some(topics) = virtual_topic::guarded_topics(self, right, queue)
+            && let Some(topics) = virtual_topic::guarded_for_user(self, right, queue)
             && !self.verdict(user, Right::Receive, &topics).allowed
         {
             "the queue belongs to a virtual topic, which the user may not receive".clone_into(&mut reason);
+        } else if self.person(user).is_some_and(|person| self.is_foreign_temporary(person, right, subject)) {
+            "only the user who created a temporary destination may read it".clone_into(&mut reason);
         } else if self.was_deleted(user) {
             reason.push_str(". The user is unknown, or has not logged in yet, so it has no groups");
         }

@@ -37,6 +37,11 @@ impl Engine {
         }
     }
 
+    /// An orderly stop begins: connections that end from now on use up no delivery attempts (AK-10).
+    pub const fn begin_stop(&mut self) {
+        self.broker.storage.state.is_stopping = true;
+    }
+
     /// Makes what every broker has: its id and its dead-letter queue (DLQ-1). Call it once, after
     /// [`Engine::recovered`], with the time of this start; its records are a step. No other program reads the journal of a broker
     /// of its own, so that has the highest level.
@@ -58,6 +63,7 @@ impl Engine {
         // A broker that was restored from an old copy must not seem older to its neighbours than it was.
         let incarnation = (self.state().links.incarnation + 1).max(started);
         self.storage().record(Record::Begun { incarnation }, true);
+        crate::link::peer::filters::share_all_filters(self.storage());
         gossip::make_network(&mut self.broker.storage.state);
         demand::find_made_queues(&mut self.broker.storage.state);
         topic::network::entry::note_role(self.storage(), started);
