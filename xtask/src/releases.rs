@@ -78,10 +78,10 @@ impl Release {
         let list = workspace.root().join("interop/python/releases").join(self.commit).join("corrected.txt");
         let mut of_python = Vec::new();
         for line in read_list(&list)? {
-            if line.starts_with("console/") {
-                leave_out(&line, &sources)?;
-            } else {
+            if line.starts_with("python/") {
                 of_python.push(corrected(&line, &sources)?);
+            } else {
+                leave_out(&line, &sources)?;
             }
         }
         let released = Suites::prepare(workspace, false)?.with_tests_of(&sources, of_python);
@@ -107,14 +107,19 @@ fn sources(workspace: &Workspace, commit: &str) -> Result<PathBuf, String> {
     Ok(folder)
 }
 
-/// Takes the test of the console that a line of `corrected.txt` names out of its file: Node 20 has no option that leaves one out.
+/// Takes a test of the console or of Java that a line of `corrected.txt` names out of its file. Node 20 has no option that leaves one out.
 fn leave_out(line: &str, sources: &Path) -> Result<(), String> {
     let Some((file, title)) = line.split_once(": ").and_then(|(test, _reason)| test.split_once("::")) else {
-        return Err(format!("corrected.txt: write `console/FILE::TITLE: the reason`, not `{line}`"));
+        return Err(format!("corrected.txt: write `SUITE/FILE::TEST: the reason`, not `{line}`"));
     };
-    let (path, left_out) = (sources.join("interop").join(file), format!("void ('{title}'"));
+    let (test, left_out) = if file.starts_with("java/") {
+        (format!("@Test\n    void {title}("), format!("void {title}("))
+    } else {
+        (format!("test('{title}'"), format!("void ('{title}'"))
+    };
+    let path = sources.join("interop").join(file);
     let code = std::fs::read_to_string(&path).map_err(|e| format!("corrected.txt: {file}: {e}"))?;
-    let code = code.replace(&format!("test('{title}'"), &left_out);
+    let code = code.replace(&test, &left_out);
     if code.matches(&left_out).count() != 1 {
         return Err(format!("corrected.txt: `{title}` must be the title of exactly one test of {file}"));
     }
