@@ -76,9 +76,9 @@ fn only(workspace: &Workspace, name: &str, report: &mut Report) -> Result<(), St
 fn run_tiers(workspace: &Workspace, tiers: &[Tier], resume: bool, report: &mut Report) -> Result<(), String> {
     let began = Instant::now();
     if tiers == [Tier::Test] {
-        setup::for_test()?
+        setup::for_test()?;
     } else {
-        setup::run()?
+        setup::run()?;
     }
     let (records, stages) = (Records::open(workspace)?, stages::all());
     if !resume {
