@@ -99,6 +99,14 @@ def test_an_older_target_gets_only_requests_that_need_no_check(make_broker):
     assert near.api.must("POST", "at", "far", "queues", "hr.in", "purge", body={})["purged"] == 1
 
 
+def test_an_older_target_shows_no_virtual_topic_to_a_user_who_may_not_receive_it(make_broker):
+    queue = "Consumer.A.VirtualTopic.pay"
+    near, far = linked(make_broker, far_binary=BEFORE)
+    far.queues(queue)
+    let([near], "read", allow=["view", "browse"])
+    assert [browse_at_far(near, name).status for name in ("pay.in", queue)] == [200, 403]
+
+
 def test_a_deny_holds_for_a_known_user_of_an_older_broker(make_broker):
     near, far = linked(make_broker, near_binary=BEFORE)
     let([near], "read", allow=["view", "browse"])

@@ -26,10 +26,11 @@ pub(crate) static RELEASES: [Release; 3] = [
 ];
 
 /// Today's tests that begin with the program in `POSTROAD_BEFORE`.
-const BESIDE: [&str; 8] = [
+const BESIDE: [&str; 9] = [
     "test_policies.py::test_policies_wait_until_every_member_knows_them",
     "test_cluster_upgrade.py",
     "test_link_upgrade.py",
+    "test_remote_permissions.py",
     "long_link_upgrade.py",
     "long_standby_upgrade.py",
     "long_compatibility_upgrade.py",

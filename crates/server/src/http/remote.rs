@@ -2,6 +2,7 @@
 //! user's permissions, and the broker that is meant hands it to its own routes (AU-27).
 
 use super::errors::{ApiError, ApiResult};
+use super::rights::Subject;
 use super::{App, routes};
 use crate::handoff::admin::AdminHandle;
 use axum::body::{Body, Bytes, to_bytes};
@@ -120,7 +121,10 @@ async fn asked(
         Some(principal) => admin.ask(ask::grants(principal.to_owned())).await?.map(Arc::unwrap_or_clone),
         None => None,
     };
-    let needs_check = grants.as_ref().is_some_and(|grants| !is_unrestricted(grants, &method, &path));
+    let needs_check = match &grants {
+        Some(grants) => !is_unrestricted(admin, grants, &method, &path).await?,
+        None => false,
+    };
     let user = (!needs_check).then(|| name.clone());
     let text = json!(Carried { method, path, body, user, principal: Some(Principal { name, grants }) });
     let answer = admin.ask(ask::ask_broker(broker.clone(), text.to_string())).await?;
@@ -134,11 +138,22 @@ async fn asked(
     Ok(answer)
 }
 
-/// Whether a user may use a route with any names. An unknown route counts as a change.
-fn is_unrestricted(grants: &Grants, method: &str, path: &str) -> bool {
-    let rights = routes::rights_for(method, path[1..].split('?').next().unwrap_or_default());
+/// Whether a request is allowed without a check at its target. An unknown route counts as a change.
+async fn is_unrestricted(admin: &AdminHandle, grants: &Grants, method: &str, path: &str) -> ApiResult<bool> {
+    let route = path[1..].split('?').next().unwrap_or_default();
+    let rights = routes::rights_for(method, route);
     let rights = if rights.is_empty() { vec![Right::Manage] } else { rights };
-    rights.into_iter().all(|right| grants.is_unrestricted(right))
+    if !rights.iter().all(|right| grants.is_unrestricted(*right)) {
+        return Ok(false);
+    }
+    // Browsing a virtual topic's queue also needs `receive` on the topic (VT-5), which only the engine can tell.
+    let subject = match route.split('/').next() {
+        Some("queues") if rights.contains(&Right::Browse) => Subject::Queue,
+        Some("stores") if rights.contains(&Right::Browse) => Subject::Store,
+        _ => return Ok(true),
+    };
+    let principal = admin.principal().unwrap_or_default().to_owned();
+    Ok(admin.ask(ask::explain_right(principal, Right::Browse, subject.in_path(route))).await?.allowed)
 }
 
 /// Answers what operators of other brokers ask of this one, until the broker stops. Runs within a `LocalSet`.
