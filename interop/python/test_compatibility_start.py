@@ -105,8 +105,12 @@ def test_an_unknown_value_is_refused_with_the_allowed_ones(value, tmp_path):
     assert list(tmp_path.iterdir()) == []
 
 
-def test_a_cluster_keeps_its_value_and_refuses_a_binary_that_lacks_it(make_broker):
+@pytest.mark.parametrize("source", ["flag", "data directory"])
+def test_a_cluster_keeps_its_value_and_refuses_a_binary_that_lacks_it(source, make_broker):
     first = make_broker(arguments=["--compatibility", "latest"])
+    if source == "data directory":
+        first.arguments = []
+        first.restart()
     release_0_4 = {"address": "http://127.0.0.1:1", "version": "0.4.0", "formats": [2, 4], "level": 3, "secure": False}
 
     def refusal(member):

@@ -120,7 +120,8 @@ pub(super) async fn join(app: App, _: NoParams, Json(joining): Json<Joining>) ->
         return Err(ApiError::unavailable("the broker becomes the first member of a cluster: try again"));
     };
     gate.transport().info().check(&info).map_err(|mismatch| conflict(&mismatch))?;
-    knows(gate.transport().common().settings.compatibility())?;
+    // The value in effect may come from the data directory, and the shared one may wait for a restart.
+    knows(gate.transport().common().settings.compatibility().max(Some(app.info.compatibility)))?;
     let member =
         gate.ask(|answer| FromMember::Change(Change::Admit(info.address, info.level), answer)).await?;
     let member = member.map_err(|refusal| match refusal {
