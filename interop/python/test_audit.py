@@ -70,6 +70,16 @@ def test_one_user_does_not_rotate_the_records_of_another_away(make_site):
     assert sorted(own) == ["queues/earlier"] + ["queues/later"] * 7
 
 
+def test_records_are_written_when_the_oldest_file_cannot_be_merged(make_site):
+    site = make_site()
+    (site.data / "audit.4.new").mkdir()
+    for number in range(6):
+        (site.data / "audit.jsonl").write_text(f"{number}{' ' * (8 << 20)}\n")
+        site.queues("q")
+    assert [it["resource"] for it in records(site, "audit.jsonl")] == ["queues/q"]
+    eventually(lambda: "the oldest audit file can't be merged" in site.tail())
+
+
 def test_a_record_has_a_bounded_size(make_site):
     site = make_site()
     site.api.must("DELETE", "topic-strings", "ä" * 5000, "retained")

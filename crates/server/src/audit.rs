@@ -235,8 +235,16 @@ fn merge_into_oldest(newer: &Path, oldest: &Path) -> io::Result<()> {
 fn append(path: &Path, records: &[Record]) -> io::Result<()> {
     if fs::metadata(path).is_ok_and(|file| file.len() >= FILE_BYTES) {
         let rotated = |number: u32| path.with_extension(format!("{number}.jsonl"));
-        if rotated(ROTATED - 1).exists() && rotated(ROTATED).exists() {
-            merge_into_oldest(&rotated(ROTATED - 1), &rotated(ROTATED))?;
+        if rotated(ROTATED - 1).exists()
+            && rotated(ROTATED).exists()
+            && let Err(error) = merge_into_oldest(&rotated(ROTATED - 1), &rotated(ROTATED))
+        {
+            // A merge needs free space. Replacing the oldest file frees some, so that new records are still written.
+            tracing::error!(%error, "the oldest audit file can't be merged, so it is replaced");
+            let partial = rotated(ROTATED).with_extension("new");
+            if partial.is_file() {
+                fs::remove_file(partial)?;
+            }
         }
         for number in (1..ROTATED).rev().filter(|number| rotated(*number).exists()) {
             fs::rename(rotated(number), rotated(number + 1))?;
