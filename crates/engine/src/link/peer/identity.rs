@@ -165,7 +165,12 @@ fn called_link(state: &State, call: &Call, neighbour: &Neighbour) -> Result<Link
                  \"{said}\" for link '{}'",
                 other.name, link.name
             );
-            Err(mismatch(name, text))
+            let filters = if link.limits.admits_all() {
+                ""
+            } else {
+                ". Until then, its filters do not apply to that broker"
+            };
+            Err(mismatch(name, text + filters))
         }
         None => Ok(link.key),
     }
