@@ -65,7 +65,7 @@ fn an_operators_change_survives_the_restart() {
 #[test]
 fn a_reload_says_what_it_took_and_what_needs_a_restart() {
     // From 0.4 on, such a reload exits with 1.
-    let broker = Broker::start_with("compatibility = \"0.3\"", FILE);
+    let broker = Broker::start_with("compatibility = \"0.3\"\n", FILE);
     let more = "[limits]\nmax_links = 7\n[[queue]]\nname = \"new\"\n";
     let without_join = FILE.split("[[join]]").next().unwrap();
     broker.configure(&format!("{without_join}{more}"));

@@ -28,12 +28,12 @@ impl Broker {
         Self::start_with("", config)
     }
 
-    /// `settings` are further lines of `[broker]`.
+    /// `settings` are further lines of `[broker]`, each with its line break.
     fn start_with(settings: &str, config: &str) -> Self {
         let folder = tempfile::tempdir().unwrap();
         let (amqp, http) = (free_port(), free_port());
         let listeners = format!(
-            "{settings}\n[[listener]]\nprotocol = \"amqp\"\naddress = \"127.0.0.1:{amqp}\"\n\
+            "{settings}[[listener]]\nprotocol = \"amqp\"\naddress = \"127.0.0.1:{amqp}\"\n\
              [[listener]]\nprotocol = \"http\"\naddress = \"127.0.0.1:{http}\"\n"
         );
         write(&folder, &listeners, config);
