@@ -77,7 +77,7 @@ async function device(t, broker, password) {
 
 /** Sends a message by STOMP: the command of the last answer. */
 async function stomp(broker, passcode) {
-  const [, port] = /serving STOMP.*127\.0\.0\.1:(\d+)/.exec(readFileSync(broker.logFile, 'utf8'));
+  const [, port] = /serving STOMP.*127\.0\.0\.1:(\d+)/.exec(readFileSync(broker.log, 'utf8'));
   const socket = connect(port, '127.0.0.1').setEncoding('utf8');
   socket.write(
     `CONNECT\naccept-version:1.2\nhost:x\nlogin:any\npasscode:${passcode}\n\n\0SEND\ndestination:/queue/orders\nreceipt:1\n\nx\0`,
@@ -125,7 +125,7 @@ test('a token is the password in every protocol, and its groups give rights', op
     [shop, olga, root].map(async (token) => (await withToken(broker, token, '/users')).status),
   );
   assert.deepEqual(statuses, [403, 200, 403]);
-  const shown = readFileSync(broker.logFile, 'utf8');
+  const shown = readFileSync(broker.log, 'utf8');
   for (const secret of [shop.split('.')[2], SECRET]) assert.ok(!shown.includes(secret));
   proves('LGN-2', 'LGN-3');
 });

@@ -7,6 +7,7 @@ import json
 import os
 import resource
 import socket
+import subprocess
 import time
 
 import pytest
@@ -120,6 +121,8 @@ def test_a_silent_device_takes_little_memory(broker):
             line.sendall(packet(0x10, text("MQTT") + b"\x04\0\x0e\x10" + text(name)) + packet(0x82, b"\0\1" + text(f"in/{name}") + b"\1"))
             yield line
 
+    # The system's allocator adds a header to each block. `ci --long` runs this test with a release build, which has jemalloc.
+    has_jemalloc = subprocess.run(["grep", "-q", "<jemalloc>", broker.program]).returncode == 0
     _, files = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (files, files))
     with contextlib.ExitStack() as stack:
@@ -129,7 +132,7 @@ def test_a_silent_device_takes_little_memory(broker):
                 before = resident()
             for line in list(arrive(stack, (f"d{number}" for number in range(first, first + 50)))):
                 assert read(line, 9) == b"\x20\2\0\0\x90\3\0\1\1"
-        assert (resident() - before) / 2000 < 7, "KiB for each"
+        assert (resident() - before) / 2000 < (7 if has_jemalloc else 8), "KiB for each"
 
 
 def test_a_device_has_its_own_topics_and_its_own_session(make_broker):

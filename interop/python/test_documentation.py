@@ -12,8 +12,8 @@ from harness.machine import page_as_script, run_alone
 
 DOCS = ROOT / "docs"
 PAGES = sorted(page for page in DOCS.rglob("*.md") if page.parent.name != "reference")
-# The commands of these two build the project, and run its tests and benchmarks.
-TASKS = [page for page in PAGES if "```sh" in page.read_text() and page.name not in ("benchmarks.md", "jms.md")]
+# The commands of these three build the project, and run its tests and benchmarks.
+TASKS = [page for page in PAGES if "```sh" in page.read_text() and page.name not in ("benchmarks.md", "jms.md", "simulator.md")]
 TASKS.append(DOCS / "reference" / "rest.md")
 
 

@@ -23,7 +23,8 @@ FENCE = re.compile(r"^```(\w*)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 OTHER_NAMES = re.compile(
     r"""AMQ_\w+ | DELAYED_DELIVERY | retain_publication | took_ms  # in messages, frames and the log
     | --cacert | --only | clean_session | connection_details | mosquitto_pub | ssl_domain | try_private  # of other programs
-    | --release | POSTROAD_BRANCHES | test_\w+  # of tests, also other projects'
+    | --engine-thread  # hidden, for measurements
+    | --release | --no-default-features | POSTROAD_BRANCHES | test_\w+  # of tests, also other projects'
     | MQGMO_ALL_MSGS_AVAILABLE | MQMT_REPORT | MQSO_SET_CORREL_ID  # constants of MQI that the library does not name
     | pn_\w+ | PN_\w+  # of Proton for C
     | REFUSED_BY_ALL | STORE_(EXISTS|FULL|IN_USE) | UNKNOWN_(BROKER|QUEUE)  # of release 9d49bd3

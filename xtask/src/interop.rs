@@ -122,16 +122,9 @@ pub(crate) fn bridges(workspace: &Workspace, report: &mut Report) -> Result<(), 
     report.suite("bridges", Runner::Pytest, &mut pytest)
 }
 
-/// A hub with 200 branches, each an optimised broker process.
-pub(crate) fn large_network(workspace: &Workspace, report: &mut Report) -> Result<(), String> {
-    let mut pytest = Suites::prepare(workspace, true)?.pytest("python")?;
-    report.suite("large network", Runner::Pytest, pytest.arg("long_large_network.py"))
-}
-
-/// Site switches under load over a delayed WAN, with kills and cuts.
-pub(crate) fn standby_soak(workspace: &Workspace, report: &mut Report) -> Result<(), String> {
-    let mut pytest = Suites::prepare(workspace, true)?.pytest("python")?;
-    report.suite("standby soak", Runner::Pytest, pytest.arg("long_standby.py"))
+/// Runs a Python file or test against a release build.
+pub(crate) fn optimised(workspace: &Workspace, test: &str, report: &mut Report) -> Result<(), String> {
+    report.suite(test, Runner::Pytest, Suites::prepare(workspace, true)?.pytest("python")?.arg(test))
 }
 
 /// The MQI library under C, COBOL and the unchanged bindings for Python and Node.js. The arguments are pytest's.

@@ -73,6 +73,11 @@ class Broker:
 
     def await_ready(self):
         """Wait until it says that it is ready."""
+        # The launcher speaks no TLS. A test with such a listener gives `api` an HTTPS URL, or replaces `ready`.
+        if self.api.root.startswith("https://") or "ready" in vars(self):
+            eventually(lambda: self.process.poll() is not None or self.ready())
+            assert self.process.poll() is None, f"the broker ended with {self.process.returncode}:\n{self.tail()}"
+            return self
         ready = [LAUNCHER, "ready", str(self.process.pid), self.folder, self.api.root.removeprefix("http://")]
         waited = subprocess.run(ready, stdin=subprocess.DEVNULL, capture_output=True, text=True)
         if waited.returncode != 0:

@@ -119,9 +119,14 @@ fn add_long(stages: &mut Stages) {
     stages.add("mixed networks", |workspace, report| interop::neighbours(workspace, "long", report));
     stages.add("long mqi", |workspace, report| interop::mqi(workspace, &["-mlong".into()], report));
     stages.add("many queues", interop::many_queues);
-    stages.add("large network", interop::large_network);
     stages.add("attacks", |workspace, report| interop::attacks(workspace, &[], report));
-    stages.add("standby soak", interop::standby_soak);
+    for (name, test) in [
+        ("large network", "long_large_network.py"),
+        ("standby soak", "long_standby.py"),
+        ("device memory", "test_devices.py::test_a_silent_device_takes_little_memory"),
+    ] {
+        stages.add(name, move |workspace, report| interop::optimised(workspace, test, report));
+    }
     for (name, arguments) in soak::LONG {
         stages.add(*name, move |workspace, report| soak::long(workspace, arguments, report));
     }
