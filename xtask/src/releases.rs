@@ -26,13 +26,12 @@ pub(crate) static RELEASES: [Release; 3] = [
 ];
 
 /// Today's tests that begin with the program in `POSTROAD_BEFORE`.
-const BESIDE: [&str; 9] = [
+const BESIDE: [&str; 8] = [
     "test_policies.py::test_policies_wait_until_every_member_knows_them",
     "test_cluster_upgrade.py",
     "test_link_upgrade.py",
     "test_remote_permissions.py",
     "long_link_upgrade.py",
-    "long_standby_upgrade.py",
     "long_compatibility_upgrade.py",
     "test_compatibility.py",
     "test_compatibility_upgrade.py",
@@ -61,6 +60,8 @@ impl Release {
         let mut beside = Suites::prepare(workspace, false)?.pytest_in_parallel()?;
         beside.args(BESIDE).env("POSTROAD_BEFORE", sources.join("target/debug/postroad"));
         beside.env("POSTROAD_BEFORE_VERSION", self.version);
+        // These tests are about members that know no standby sites.
+        beside.args((self.version < "0.4").then_some("long_standby_upgrade.py"));
         report.suite(&format!("beside release {}", self.version), Runner::Pytest, &mut beside)
     }
 
