@@ -53,7 +53,7 @@ pub fn strike(world: &mut World) -> Result<(), Violation> {
     }
 }
 
-/// What is left of a disk after its process has died, with loss of power or without.
+/// The state of a disk after its process has died, with loss of power or without.
 pub(crate) fn after_death(disk: &MemDisk, random: &mut Random) -> MemDisk {
     if random.one_in(4) { disk.kill() } else { disk.crash(random.bits()) }
 }

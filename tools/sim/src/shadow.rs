@@ -55,7 +55,7 @@ pub struct Shadow {
     pub transactions: atom::Transactions,
     /// What open transactions have taken.
     pub enlisted: held::Enlisted,
-    /// What consumers have seen of message groups.
+    /// The deliveries of message groups.
     pub groups: groups::Groups,
 }
 

@@ -17,7 +17,7 @@ pub struct Consumer {
     pub serial: u64,
 }
 
-/// What the consumers of one queue or shared object have seen of its groups.
+/// The group deliveries of one queue or shared object.
 #[derive(Debug, Default)]
 struct Queue {
     /// The latest consumer of each group.
@@ -27,7 +27,7 @@ struct Queue {
     delivered: BTreeSet<u64>,
 }
 
-/// What consumers have seen of groups.
+/// The deliveries of message groups.
 #[derive(Debug, Default)]
 pub struct Groups {
     queues: BTreeMap<Place, Queue>,

@@ -1,4 +1,4 @@
-//! What the consumers of queues that several brokers share may see:
+//! The delivery rules for queues that several brokers share:
 //!
 //! - **delivered**: each confirmed message reaches a consumer of its queue, and a publication one of each virtual topic's queue;
 //! - **once**: a message does not come again after its acknowledgement was confirmed;
@@ -21,7 +21,7 @@ struct Sent {
     is_confirmed: bool,
 }
 
-/// What the consumers of one queue have seen.
+/// The deliveries of one queue.
 #[derive(Debug, Default)]
 struct Queue {
     delivered: BTreeSet<u64>,
