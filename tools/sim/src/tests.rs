@@ -361,6 +361,14 @@ fn routes_that_wait_do_not_reload_their_messages_for_ever() {
     passes(network::run_branches, Plan { seed: 75, profile, operations: 250, ..PLAN });
 }
 
+/// A leaf's former route leads over a hub that is cut off from the owner, so that hub answers no claim.
+#[test]
+fn recalls_pause_while_a_hub_is_cut_off() {
+    let features = Features::NONE.with(Feature::Groups).with(Feature::Leaves);
+    let profile = Profile { compatibility: Compatibility::V0_4, features };
+    passes(network::run_branches, Plan { seed: 68, profile, operations: 320, ..PLAN });
+}
+
 #[test]
 fn bugs_of_hubs_and_branches_are_found() {
     let bugs = [

@@ -42,6 +42,8 @@ pub(super) struct Trail {
     returning: KeySet,
     /// Whether the relay has taken part in that claim.
     has_voted: bool,
+    /// The number of consecutive claims in which a reachable relay took no part, and the monotonic time of the last one.
+    unanswered: (u32, u64),
     /// Those whose messages were interrupted on their way home. They need a recall even if the route stays the same.
     pub(super) interrupted: KeySet,
     /// Those that their owner held while it was unreachable. They need a recall if another broker owns them now.
@@ -70,6 +72,7 @@ impl Trail {
             settled: none,
             returning: none,
             has_voted: false,
+            unanswered: (0, 0),
             interrupted: none,
             reopened: none,
             latest: Latest::default(),
@@ -89,15 +92,19 @@ impl Trail {
     }
 
     /// Ends the return of the keys that nobody claims any more. `relay` is the neighbour, if it is in the circle.
-    fn follow_return(&mut self, relay: Option<BrokerId>, peers: &Peers, own: KeySet) {
+    fn follow_return(&mut self, relay: Option<BrokerId>, peers: &Peers, own: KeySet, now: u64) {
         self.has_voted = relay
             .is_some_and(|relay| peers.is_voting(relay) || (self.has_voted && !self.returning.is_empty()));
         let ended = self.returning - relay.map(|it| peers.returning_from(it, own)).unwrap_or_default();
         self.returning = self.returning - ended;
         if self.has_voted {
             self.settled = self.settled | ended;
+            self.unanswered.0 = 0;
         } else {
             self.interrupted = self.interrupted | ended;
+            if relay.is_some() && !ended.is_empty() {
+                self.unanswered = (self.unanswered.0.saturating_add(1), now);
+            }
         }
     }
 
@@ -400,7 +407,7 @@ pub(super) fn follow_peers(state: &mut State, queue: StoreKey, peers: &Peers) {
         if trail.presence.0 != presence {
             trail.presence = (presence, now.mono);
         }
-        trail.follow_return(peer, peers, own);
+        trail.follow_return(peer, peers, own, now.mono);
     }
 }
 
@@ -466,7 +473,10 @@ pub(super) fn review(broker: &mut Broker, queue: StoreKey) -> Rerouted {
         own = own | (trail.keys & owned);
         intact = intact | ((trail.keys & owned) - trail.reopened - trail.interrupted - trails.blocked);
         // A neighbour that restarts may hold messages of the old route.
-        if trail.presence.0 != Presence::InCircle && now.mono < trail.presence.1 + GRACE_MS {
+        let is_restarting = trail.presence.0 != Presence::InCircle && now.mono < trail.presence.1 + GRACE_MS;
+        // A hub that is cut off from the owner hears of no claim, so recalls would follow each other without a pause.
+        let is_cut_off = trail.unanswered.0 > 1 && now.mono < trail.unanswered.1 + ASK_AGAIN_MS;
+        if is_restarting || is_cut_off {
             early = early | trail.keys;
         }
     }
