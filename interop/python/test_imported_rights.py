@@ -1,5 +1,7 @@
 """Rights, topics and streams of imported configurations, in a running broker."""
 
+import re
+
 import pytest
 
 from harness import Broker, Refused, eventually, proves
@@ -76,6 +78,16 @@ def test_authorization_entries_of_activemq(imported):
     assert rights == ["send receive", "send", "", "send receive", "receive"]
     broker.connect(user="jo", password="jo").sender("SHOP.NEW").send("made by first use")
     proves("IMP-7")
+
+
+def test_users_of_activemq_without_authorization_use_all_destinations_and_administer_nothing(imported):
+    broker = imported("activemq", re.sub("<authorizationPlugin>.*</authorizationPlugin>", "", ACTIVEMQ, flags=re.DOTALL))
+    assert rights_of_jo(broker, "OTHER", "topic://prices.eu") == ["send receive manage"] * 2
+    jo = broker.connect(user="jo", password="jo")
+    jo.sender("NEW").send("made by first use")
+    assert jo.receiver("NEW").accept(1) == ["made by first use"]
+    broker.api.login = ("jo", "jo")
+    assert broker.api.call("PUT", "users", "intruder", body={"password": "p"}).code == "NOT_AUTHORIZED"
 
 
 def test_the_identities_of_channels_get_their_authority_records_and_no_more(make_broker):

@@ -99,6 +99,13 @@ impl Importer<'_> {
                 self.reading.whole(plugin, *fate, note);
             }
         }
+        let mut logins = plugins(broker).filter(|plugin| tag(*plugin) == "simpleAuthenticationPlugin");
+        if let Some(plugin) = logins.next().filter(|_| !has_rights && !names.is_empty()) {
+            let has_statistics = plugins(broker).any(|plugin| tag(plugin) == "statisticsBrokerPlugin");
+            if let Err(why) = self.allow_all_destinations(has_statistics) {
+                self.reading.whole(plugin, Fate::Missing, &format!("its users get no permissions: {why}"));
+            }
+        }
         for block in children(broker).filter(|block| tag(*block) == "sslContext") {
             self.reading.whole(
                 block,
@@ -106,6 +113,19 @@ impl Importer<'_> {
                 "write what is in its key store into tls/broker.pem and tls/broker.key",
             );
         }
+    }
+
+    /// Without an `authorizationPlugin`, ActiveMQ's users may use, create and delete every destination, and can't administer the broker.
+    fn allow_all_destinations(&mut self, has_statistics: bool) -> Result<(), String> {
+        let anyone = AuthoritySettings { who: "anyone".to_owned(), ..AuthoritySettings::default() };
+        let allow = vec![Right::Send, Right::Receive, Right::Browse, Right::Manage, Right::View];
+        let all = AuthoritySettings { allow, ..anyone.clone() };
+        self.out.authority(&AuthoritySettings { queue: ">".to_owned(), ..all.clone() })?;
+        self.out.authority(&AuthoritySettings { topic: BASE_TOPIC.to_owned(), ..all })?;
+        if has_statistics {
+            self.out.authority(&AuthoritySettings { allow: vec![Right::View], ..anyone })?;
+        }
+        Ok(())
     }
 
     fn users(&mut self, plugin: Element<'_>, has_rights: bool, names: &mut BTreeSet<String>) {
@@ -135,9 +155,7 @@ impl Importer<'_> {
         let password = self.reading.text(user, "password");
         let table = self.out.add(Head::User);
         table.set("name", name);
-        if has_rights {
-            table.set("groups", groups(&self.reading.text(user, "groups").unwrap_or_default()));
-        }
+        table.set("groups", groups(&self.reading.text(user, "groups").unwrap_or_default()));
         let file = format!("secrets/{}", file_name(name));
         let (fate, note) = match password.as_deref().filter(|text| !text.is_empty() && is_known(text)) {
             Some(password) => {
@@ -165,7 +183,7 @@ impl Importer<'_> {
         let note = if has_rights {
             "groups; add 'admin' to those of operators"
         } else {
-            "without an authorizationPlugin every user is an administrator"
+            "without an authorizationPlugin every user may use all destinations; add 'admin' to the groups of operators"
         };
         self.reading.attribute(user, "groups", Fate::Changed, note);
     }

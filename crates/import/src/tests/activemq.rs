@@ -153,6 +153,7 @@ key = "tls/broker.key"
 
 [[user]]
 name = "jo"
+groups = []
 password = "secret"
 
 [limits]
