@@ -51,6 +51,27 @@ def test_an_accepted_connection_has_the_exclude_of_the_defined_link(pair, order)
     proves("NET-606")
 
 
+def test_a_refused_link_without_to_filters_the_connection_of_its_peer(make_broker, tmp_path):
+    users = '[[user]]\nname = "root"\npassword = "p"\nlink = true\nbrokers = ["*"]\n[[queue]]\nname = "INBOX"\n[[queue]]\nname = "SHARED"\n'
+    a, b = make_broker(users, name="A"), make_broker(users, name="B")
+    a.api.login = b.api.login = ("root", "p")
+    (tmp_path / "password").write_text("p")
+    auth = {"user": "root", "password_file": str(tmp_path / "password")}
+    b.link(a, "to-a", auth=auth)
+    a.api.must("PUT", "links", "to-b", body={"address": [b.url], "auth": auth, "exclude": PRIVATE})
+    eventually(lambda: "says that it is 'B'" in a.api.must("GET", "links", "to-b")["reason"])
+    # From now on, only the stored name tells which peer the link's filters are for.
+    a.api.must("POST", "links", "to-b", "stop")
+    a.restart()
+    client = b.connect(user="root", password="p")
+    client.receiver("INBOX", credit=5)
+    client.receiver("SHARED", credit=5)
+    eventually(lambda: routes(a, "SHARED"), ["B.to-a"])
+    assert routes(a, "INBOX") == []
+    a.api.must("DELETE", "links", "to-b")
+    eventually(lambda: routes(a, "INBOX"), ["B.to-a"])
+
+
 def test_opposite_one_way_links_keep_their_own_filters(pair):
     a, b = pair
     a.link(b, "to-b", direction="out", exclude=PRIVATE)

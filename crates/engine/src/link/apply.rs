@@ -99,7 +99,7 @@ pub(crate) fn apply_link(storage: &mut Storage, record: Record, durable: bool) {
 /// Applies a change of a link, and its effect on the other links to its former and its present peer.
 fn change_link(storage: &mut Storage, name: &str, change: impl FnOnce(&mut Storage)) {
     let peer = |storage: &Storage| {
-        Some(storage.state.links.named(name)?.neighbour_name().unwrap_or(name).to_owned())
+        Some(super::peer::filters::peer_of(&storage.state, storage.state.links.named(name)?).to_owned())
     };
     let before = peer(storage);
     change(storage);

@@ -10,9 +10,30 @@ use postroad_model::compatibility::Behaviour;
 use postroad_model::definition::{
     Definition, DestinationPattern, Direction, LinkSettings, MAX_PATTERNS, Noun,
 };
-use postroad_record::MadeBy;
+use postroad_record::{MadeBy, Record};
 use std::collections::BTreeSet;
 use std::sync::Arc;
+
+/// The noun under which `State::said` has the name that a refused peer gave to a link without `to`.
+const REFUSED_PEER: &str = "~refused-peer";
+
+/// The peer whose connections get a link's filters.
+pub(crate) fn peer_of<'a>(state: &'a State, link: &'a Link) -> &'a str {
+    let refused = || state.said.get(&(REFUSED_PEER.to_owned(), link.name.to_string())).map(String::as_str);
+    link.neighbour_name().or_else(refused).unwrap_or(&link.name)
+}
+
+/// Records the broker that has answered a link's call, although the link was not let through. A blank name removes the record.
+pub(crate) fn note_refused_peer(storage: &mut Storage, link: &str, peer: &str) {
+    let (noun, name) = (REFUSED_PEER.to_owned(), link.to_owned());
+    let before = storage.state.said.get(&(noun.clone(), name.clone())).cloned().unwrap_or_default();
+    if before != peer {
+        storage.record(Record::Said { noun, name, text: peer.to_owned() }, true);
+        for peer in [&before, peer] {
+            share_filters(storage, peer);
+        }
+    }
+}
 
 /// A link with its stored definition. `Link::settings` also has what the link inherits.
 struct Defined<'a> {
@@ -45,7 +66,7 @@ impl<'a> Defined<'a> {
 /// Gives the accepting links to a peer the filters of its other links. One whose patterns change connects anew.
 pub(crate) fn share_filters(storage: &mut Storage, peer: &str) {
     let state = &storage.state;
-    let links = state.links.table.values().filter(|link| link.leads_to(peer));
+    let links = state.links.table.values().filter(|link| link.leads_to(peer) || peer_of(state, link) == peer);
     let links: Vec<Defined<'_>> = links.filter_map(|link| Defined::of(state, link)).collect();
     let mut changed = Vec::new();
     for own in &links {
@@ -79,8 +100,7 @@ pub(crate) fn share_filters(storage: &mut Storage, peer: &str) {
 /// The same for all peers, once the compatibility of this start is known.
 pub(crate) fn share_all_filters(storage: &mut Storage) {
     let filtered = storage.state.links.table.values().filter(|link| !link.limits.admits_all());
-    let peers: BTreeSet<String> =
-        filtered.map(|link| link.neighbour_name().unwrap_or(&link.name).to_owned()).collect();
+    let peers: BTreeSet<String> = filtered.map(|link| peer_of(&storage.state, link).to_owned()).collect();
     for peer in peers {
         share_filters(storage, &peer);
     }

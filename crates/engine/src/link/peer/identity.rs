@@ -84,7 +84,7 @@ pub(super) fn place_neighbour(storage: &mut Storage, neighbour: &Neighbour) -> R
     }
     if let Some(call) = &neighbour.call {
         check_id(&storage.state, neighbour)?;
-        return called_link(&storage.state, call, neighbour);
+        return called_link(storage, call, neighbour);
     }
     check_id(&storage.state, neighbour)?;
     let hello = &neighbour.hello;
@@ -141,7 +141,8 @@ fn make_link_for(storage: &mut Storage, hello: &Hello) -> Result<LinkKey, Refusa
 }
 
 /// The link that called a neighbour, if the neighbour is who it should be.
-fn called_link(state: &State, call: &Call, neighbour: &Neighbour) -> Result<LinkKey, Refusal> {
+fn called_link(storage: &mut Storage, call: &Call, neighbour: &Neighbour) -> Result<LinkKey, Refusal> {
+    let state = &storage.state;
     let link = state.links.named(&call.link).filter(|link| link.calls == call.number);
     let link = link.ok_or_else(|| mismatch(&call.link, "another call has taken its place".into()))?;
     let (to, name) = (link.settings.to.as_str(), neighbour.hello.name.as_str());
@@ -165,12 +166,9 @@ fn called_link(state: &State, call: &Call, neighbour: &Neighbour) -> Result<Link
                  \"{said}\" for link '{}'",
                 other.name, link.name
             );
-            let filters = if link.limits.admits_all() {
-                ""
-            } else {
-                ". Until then, its filters do not apply to that broker"
-            };
-            Err(mismatch(name, text + filters))
+            // The other link would otherwise carry what this one excludes.
+            super::filters::note_refused_peer(storage, &call.link, name);
+            Err(mismatch(name, text))
         }
         None => Ok(link.key),
     }
