@@ -5,6 +5,7 @@ import json
 import pytest
 
 from harness import Client, Refused, eventually, proves
+from harness.mqtt import Device
 from harness.ports import free_ports
 from harness.rest import Rest
 
@@ -131,3 +132,34 @@ def test_a_stopped_subscription_raises_an_alarm_and_is_named_by_upgrade_check(si
     site.let("queue", queue="hr.in", allow=["send", "receive"])
     eventually(alarms, [])
     proves("AU-9")
+
+
+def test_a_recreated_user_inherits_no_session_and_no_subscription(site):
+    site.api.must("PUT", "authorities", "all", body={"who": "anyone", "allow": ["send", "receive"]})
+    site.api.must("PUT", "users", "jo", body={"password": "first", "groups": []})
+    device = Device(site.mqtt_port, "phone", clean=False, expiry=3600, user="jo", password="first")
+    device.connect()
+    device.subscribe("private/#")
+    device.leave()
+    with Client(site.amqp_port, "laptop", user="jo", password="first") as client:
+        client.receiver("private/+", name="mail", capability="topic", durable=True, credit=0)
+    site.api.must("POST", "messages", body={"to": "topic://private/x", "body": "for the first jo"})
+    site.api.must("DELETE", "users", "jo")
+    site.restart()
+    site.api.must("PUT", "users", "jo", body={"password": "second", "groups": []})
+    with pytest.raises(Refused, match="belongs to another user"):
+        site.connect("laptop", user="jo", password="second").receiver("private/+", name="mail", capability="topic", durable=True)
+    assert [it["backlog"] for it in site.api.must("GET", "subscriptions")["items"] if it["name"] == "mail"] == [1]
+    device = Device(site.mqtt_port, "phone", clean=False, expiry=3600, user="jo", password="second")
+    device.connect()
+    device.subscribe("end")
+    device.publish("end", "first message")
+    assert device.receive().payload == b"first message"
+    proves("USR-5")
+
+
+def test_a_manager_with_a_deny_gets_no_export(site):
+    site.let("broker", allow=["manage", "view"])
+    assert site.team.call("GET", "config", "export").status == 200
+    site.let("hr", queue="hr.>", deny=["view"])
+    assert site.team.call("GET", "config", "export").code == "NOT_AUTHORIZED"

@@ -79,6 +79,18 @@ def test_a_permission_for_some_queues_is_needed_at_both_brokers(make_broker):
     assert [browse_at_far(near, queue).status for queue in ("pay.in", "hr.in")] == [403, 403]
 
 
+def test_the_overview_of_the_network_has_no_name_that_another_broker_denies(make_broker):
+    near, far = linked(make_broker)
+    let([near, far], "all", allow=["view"])
+    let([far], "hr", queue="hr.>", deny=ALL)
+    far.api.must("PATCH", "queues", "hr.in", body={"capacity": 1, "honour_capacity": True})
+    far.api.call("POST", "messages", body={"to": "hr.in"})
+    eventually(lambda: "hr.in" in str(near.api.must("GET", "network")))
+    near.api.login = ("ops", "p")
+    overview = near.api.must("GET", "network")
+    assert [it["answers"] for it in overview["brokers"]] == [True, True] and "hr.in" not in str(overview)
+
+
 def test_the_link_limits_a_user_who_has_the_permission(make_broker):
     near, _ = both = linked(make_broker, operators="view")
     let(both, "own", queue="pay.>", allow=ALL)

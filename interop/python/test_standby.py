@@ -250,7 +250,7 @@ def test_only_an_administrator_forces_a_switch(make_sites, monkeypatch):
     must(west, "site", "switch", "west", "--force")
     assert west.api.call("GET", "forks").status == 403
     record = json.loads((west.data / "audit.jsonl").read_text())
-    assert (record["user"], record["resource"]) == ("admin", "sites/west/switch")
+    assert (record["user"], record["resource"]) == ("admin", "sites/west")
 
 
 def test_three_plus_three_switch_back_and_forth(make_sites):

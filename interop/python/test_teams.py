@@ -27,7 +27,7 @@ LEAVES = ["a.1", "a.2", "b.1", "b.2"]
 class Site:
     """A broker with both teams. With an odd seed, ours is allowed the whole broker and denied the other team's names."""
 
-    def __init__(self, make_broker, seed, **options):
+    def __init__(self, make_broker, seed, random_entries=8, **options):
         (self.dialect_port,) = free_ports(1)
         listener = f'[[listener]]\nprotocol = "amqp"\naddress = "127.0.0.1:{self.dialect_port}"\ndialect = "activemq"\n'
         self.broker = make_broker(USERS + listener, **options)
@@ -40,7 +40,7 @@ class Site:
             self.let(user, queue=f"{team}.>", allow=RIGHTS)
             self.let(user, topic=team, allow=RIGHTS)
             self.populate(user, team)
-            for _ in range(8):
+            for _ in range(random_entries):
                 pattern, effect = chance.choice([*LEAVES, "a.>", "b.>"]), chance.choice(["allow", "deny"])
                 self.let(user, queue=f"{team}.{pattern}", **{effect: chance.sample(RIGHTS, 2)})
         self.views_broker = seed % 2 == 1
@@ -86,6 +86,20 @@ class Site:
                     return effect == "allow"
         return True
 
+    def changes(self):
+        return (self.broker.data / "audit.jsonl").read_text().splitlines()
+
+    def request(self, method, path, body=None):
+        """A request of our team. It has an audit record if it is a successful change, and else none."""
+        if method == "GET":
+            return self.api.raw(method, f"/api/v1{path}", body)
+        before = len(self.changes())
+        answer = self.api.raw(method, f"/api/v1{path}", body)
+        is_change = answer.status < 300 and not re.search(r"/(browse|messages|session)(\?|$)", path)
+        users = [json.loads(record)["user"].split("@")[0] for record in self.changes()[before:]]
+        assert users == [self.api.login[0]] * is_change, (method, path, body, answer)
+        return answer
+
     def their_state(self):
         lists = ["queues", "channels", "named-objects", "joins", "aliases", "topics", "deleted", "authorities"]
         items = [item for path in lists for item in self.root.must("GET", path)["items"]]
@@ -128,7 +142,7 @@ def requests_of(site, template, method, operation, spellings=()):
         yield f"{path}?{urlencode(query)}", body
 
 
-def call_every_route(site, at="", spellings=()):
+def every_request(site, spellings=()):
     paths = site.root.must("GET", "openapi.json")["paths"]
     operations = [(path.removeprefix("/api/v1"), method.upper(), it) for path in paths for method, it in paths[path].items()]
     assert len(operations) > 130
@@ -139,10 +153,15 @@ def call_every_route(site, at="", spellings=()):
         for client in site.broker.clients:
             client.pump()  # Heartbeats.
         for path, body in requests_of(site, template, method, operation, spellings):
-            for prefix in ["", "/at/A"] if method == "GET" and site.views_broker and path.endswith("?") and not at else [at]:
-                answer = site.api.raw(method, f"/api/v1{prefix}{path}", body)
-                marker = DATA if THEIRS in f"{path}{body}" else THEIRS
-                assert answer.status < 500 and marker not in json.dumps(answer.body), (method, prefix, path, body, answer)
+            yield method, path, body
+
+
+def call_every_route(site, at="", spellings=()):
+    for method, path, body in every_request(site, spellings):
+        for prefix in ["", "/at/A"] if method == "GET" and site.views_broker and path.endswith("?") and not at else [at]:
+            answer = site.request(method, f"{prefix}{path}", body)
+            marker = DATA if THEIRS in f"{path}{body}" else THEIRS
+            assert answer.status < 500 and marker not in json.dumps(answer.body), (method, prefix, path, body, answer)
     assert THEIRS not in json.dumps(site.api.raw("GET", "/metrics").body)
 
 
@@ -209,6 +228,100 @@ def use_what_was_granted(site):
     api.must("POST", "deleted", deleted["number"], "undelete", query=f"?name={OURS}.back")
     move = {"queue": f"{OURS}.back", "action": "forward", "address": f"{OURS}.in"}
     assert api.must("POST", "dead-letters", body=move)["resent"] == 1
+
+
+def definitions_for(site, team):
+    """Each kind of definition, in each form that names a destination of this team. All else that they name is ours."""
+    queue, channel, own = f"{team}.in", f"{team}/log", f"{OURS}.in"
+    outlets = [{setting: f"{team}.dead"} for setting in ("dead_letter_queue", "expiry_queue", "dead_event_store")]
+    outlets.append({"trigger": {"initiation_queue": f"{team}.dead"}})
+    yield f"queues/{team}.new", {}
+    yield f"channels/{team}%2Fnew", {}
+    yield f"channels/{team}%2Flog/named-objects/new", {}
+    yield f"channels/{OURS}%2Fnew", outlets[2]
+    for number, outlet in enumerate(outlets):
+        yield f"queues/{OURS}.new.{number}", outlet
+    for number, outlet in enumerate(outlets[:3]):
+        yield f"templates/{OURS}.model.{number}", outlet
+        yield f"policies/outlet.{number}", {"queue": f"{OURS}.later.{number}.>", **outlet}
+    for number, outlet in enumerate(outlets[:2]):
+        yield f"channels/{OURS}%2Flog/named-objects/new.{number}", outlet
+    yield "policies/queues", {"queue": f"{team}.>", "capacity": 1000}
+    yield "policies/channels", {"channel": f"{team}/#", "capacity": 1000}
+    yield "policies/topics", {"topic": f"{team}/#", "max_delivery_attempts": 9}
+    yield "joins/from", {"source": channel, "destination": f"{OURS}.a.1"}
+    yield "joins/to", {"source": f"{OURS}/log", "destination": f"{team}.a.2"}
+    yield f"aliases/{OURS}.new-alias", {"target": queue}
+    yield f"aliases/{team}.next", {"target": own}
+    yield f"remotes/{OURS}.new-remote", {"queue": queue, "broker": "A"}
+    yield f"remotes/{team}.far", {"queue": own, "broker": "A"}
+    yield f"templates/{team}.model", {}
+    yield f"topics/{OURS}.new-topic", {"topic_string": f"{team}/t"}
+    yield f"topics/{team}%2Fbranch", {}
+    yield f"streams/{OURS}.stream", {"topic_string": f"{team}/stream"}
+    yield "subscriptions/from", {"topic": f"{team}/t", "to": own}
+    yield "subscriptions/to", {"topic": f"{OURS}/t", "to": queue}
+    bridge = {"address": [site.broker.url], "enabled": False}
+    yield "bridges/from", {**bridge, "send": [{"from": queue, "to": "there"}]}
+    yield "bridges/to", {**bridge, "fetch": [{"from": "there", "to": queue}]}
+
+
+def test_a_team_creates_every_kind_of_definition_for_its_own_names_only(make_broker):
+    site = Site(make_broker, 1, random_entries=0)
+    before, statuses = site.their_state(), {}
+    for manages_broker in (False, True):
+        if manages_broker:
+            site.let("us", allow=["manage"])
+            before = site.their_state()
+        for team in (THEIRS, OURS):
+            for path, body in definitions_for(site, team):
+                status = site.request("PUT", f"/{path}", body).status
+                is_granted = team == OURS and (manages_broker or path.startswith(("queues", "channels")))
+                if status not in ((200, 201) if is_granted else (403,)):
+                    statuses[manages_broker, team, path] = status
+    assert statuses == {}
+    assert site.their_state() == before
+    # These name no destination.
+    others = {"broker-aliases/far": {"broker": "A"}, "links/later": {"initiate": "never"}, "users/new": {"password": "p"}}
+    others["authorities/new"] = {"who": "user:new", "allow": ["view"]}
+    assert [site.request("PUT", f"/{path}", body).status for path, body in others.items()] == [201] * 4
+
+
+def outcome_of(action, *arguments, **options):
+    try:
+        action(*arguments, **options)
+    except Refused as refusal:
+        return f"{refusal.description} {refusal.info}"
+    return "accepted"
+
+
+@pytest.mark.parametrize("seed", [1, 2])
+def test_a_refusal_is_the_same_for_a_denied_name_that_does_not_exist(make_broker, seed):
+    site = Site(make_broker, seed)
+    names = [f"{THEIRS}{rest}" for rest in (".in", ".join", ".alias", ".sub", "/log", "/t", "/net")]
+    differences = []
+
+    def compare(attempt, text):
+        """`attempt` gets the text, and then the same with names that do not exist."""
+        absent = re.sub(rf"({THEIRS}(\.|/|%2F))", r"\1none-", text)
+        seen = [attempt(text), attempt(absent).replace("none-", "")]
+        if seen[0] != seen[1]:
+            differences.append((text, *seen))
+
+    def call(text):
+        method, path, body = json.loads(text)
+        return repr(site.api.raw(method, f"/api/v1{path}", body))
+
+    for request in every_request(site, names):
+        if THEIRS in json.dumps(request):
+            compare(call, json.dumps(request))
+    forms = ["{}", "{}@A", "queue://{}", "topic://{}", "channel://{}", "topic-object://{}", "{}::o"]
+    for port in (site.broker.amqp_port, site.dialect_port):
+        with Client(port, user="us", password="p") as client:
+            for name, form, attach in itertools.product(names, forms, (client.sender, client.receiver)):
+                compare(lambda address, attach=attach: outcome_of(attach, address), form.format(name))
+    assert not differences, "\n".join(map(str, differences))
+    proves("AU-14")
 
 
 @pytest.mark.parametrize("seed", [1, 2])

@@ -62,11 +62,7 @@ async fn destroy(backend: &impl Backend, kind: StoreKind, written: &str) -> Resu
             return Err(Refusal::new(Code::ChannelInUse, name, text));
         }
     }
-    if operations::delete(backend, kind, &name, false).await? {
-        let action = format!("Delete {resource} (destroyDestination)");
-        backend.audit(Audited { access: Access::Change, action, resource, count: None }).await;
-    }
-    Ok(())
+    operations::delete(backend, kind, &name, false).await
 }
 
 struct Statistics<'a, B> {
@@ -195,7 +191,7 @@ async fn manage_jobs(
         (Some("BROWSE"), Some(reply_to), _) => browse_jobs(backend, &reply_to, due).await,
         (Some("BROWSE"), None, _) => invalid("BROWSE needs a JMSReplyTo"),
         (Some("REMOVE"), _, Some(id)) => match parse_job_id(id) {
-            Some(job) => cancel(backend, vec![job], format!("the job {id}")).await,
+            Some(job) => backend.ask(ask::cancel_jobs(vec![job])).await.map(drop),
             None => remove_jobs(backend, Jobs::SentAs(id)).await,
         },
         (Some("REMOVE"), _, None) => invalid("REMOVE needs the property scheduledJobId"),
@@ -272,19 +268,11 @@ async fn remove_jobs(backend: &impl Backend, meant: Jobs<'_>) -> Result<(), Refu
         for job in jobs.iter().filter(|job| is_meant(job)) {
             by_destination.entry(qualified(job.kind, &job.destination)).or_default().push(job.id);
         }
-        for (resource, ids) in by_destination {
-            cancel(backend, ids, resource).await?;
+        // One request for each destination gives each its audit record.
+        for ids in by_destination.into_values() {
+            backend.ask(ask::cancel_jobs(ids)).await?;
         }
         next = further;
-    }
-    Ok(())
-}
-
-async fn cancel(backend: &impl Backend, ids: Vec<JobId>, resource: String) -> Result<(), Refusal> {
-    let count = backend.ask(ask::cancel_jobs(ids)).await?.purged;
-    if count > 0 {
-        let action = format!("Cancel scheduled messages: {resource}");
-        backend.audit(Audited { access: Access::Change, action, resource, count: Some(count) }).await;
     }
     Ok(())
 }

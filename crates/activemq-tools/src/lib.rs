@@ -45,7 +45,7 @@ pub trait Backend: Sync {
     /// Refuses a caller who lacks a permission.
     fn require(&self, right: Right, on: RightOn) -> impl Future<Output = Result<(), Refusal>> + Send;
 
-    /// Writes to the audit log.
+    /// Writes a read or a send to the audit log. [`Backend::ask`] records each change.
     fn audit(&self, entry: Audited) -> impl Future<Output = ()> + Send;
 
     /// The current figures of the disk.
@@ -107,8 +107,6 @@ pub struct Audited {
 /// The kinds of access that are audited.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Access {
-    /// Messages or destinations were removed, moved or created.
-    Change,
     /// Messages were read.
     Read,
     /// A message was sent.

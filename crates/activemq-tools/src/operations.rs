@@ -4,7 +4,7 @@ use crate::beans::{Bean, Class, Found};
 use crate::jolokia::Failure;
 use crate::object_name::{ObjectName, decode};
 use crate::view::{Part, Subscription, View};
-use crate::{Access, Audited, Backend, attributes, browse, qualified, rest, unqualified};
+use crate::{Backend, attributes, browse, rest, unqualified};
 use postroad_api::{Resend, RightOn, Selection, StoreKind, ask};
 use postroad_model::definition::Right;
 use postroad_model::name::shorten;
@@ -80,12 +80,6 @@ impl<B: Backend> Call<'_, B> {
         }
     }
 
-    async fn audit(&self, action: &str, kind: StoreKind, name: &str, count: Option<u64>) {
-        let resource = qualified(kind, name);
-        let action = format!("{action} {resource} (Jolokia {})", self.name);
-        self.backend.audit(Audited { access: Access::Change, action, resource, count }).await;
-    }
-
     async fn on_broker(&self) -> Outcome {
         let (kind, adds) = match (self.name, self.arguments.len()) {
             ("addQueue", 1) => (StoreKind::Queue, true),
@@ -96,10 +90,9 @@ impl<B: Backend> Call<'_, B> {
         };
         let name = self.backend.identity().stored_name(kind, self.text(0)?)?;
         if adds {
-            self.backend.ask(ask::provide(kind, name.clone())).await?;
-            self.audit("Create", kind, &name, None).await;
-        } else if delete(self.backend, kind, &name, true).await? {
-            self.audit("Delete", kind, &name, None).await;
+            self.backend.ask(ask::provide(kind, name)).await?;
+        } else {
+            delete(self.backend, kind, &name, true).await?;
         }
         Ok(Some(Value::Null))
     }
@@ -126,11 +119,9 @@ impl<B: Backend> Call<'_, B> {
             self.backend.require(Right::Manage, RightOn::Broker).await?;
         }
         let owner = subscription.figures.client_id.clone();
-        let action = format!("Delete the subscription '{name}' of client '{owner}' to");
         self.backend
             .ask(ask::delete_object(subscription.channel.clone(), Some(owner), name.clone(), false))
             .await?;
-        self.audit(&action, StoreKind::Channel, &subscription.figures.destination, None).await;
         Ok(Some(Value::Null))
     }
 
@@ -162,37 +153,22 @@ impl<B: Backend> Call<'_, B> {
     async fn remove(&self, queue: &str, mut selection: Selection) -> Result<u64, Failure> {
         // A selection without bounds would also cancel the scheduled messages, which ActiveMQ keeps outside its queues.
         selection.from.get_or_insert(0);
-        let purged =
-            self.backend.ask(ask::purge_store(StoreKind::Queue, queue.to_owned(), selection)).await?.purged;
-        self.audit("Purge", StoreKind::Queue, queue, Some(purged)).await;
-        Ok(purged)
+        Ok(self.backend.ask(ask::purge_store(StoreKind::Queue, queue.to_owned(), selection)).await?.purged)
     }
 
     async fn resend(&self, queue: &str, mut selection: Selection, to: Resend) -> Result<u64, Failure> {
         let (mut moved, mut stuck, mut reason) = (0, 0, None);
-        let ended = loop {
+        loop {
             let piece =
-                match self.backend.ask(ask::resend(queue.to_owned(), selection.clone(), to.clone())).await {
-                    Ok(piece) => piece,
-                    Err(refusal) => break Err(refusal),
-                };
+                self.backend.ask(ask::resend(queue.to_owned(), selection.clone(), to.clone())).await?;
             moved += piece.resent;
             stuck += piece.stuck.len();
             reason = reason.or_else(|| piece.stuck.into_iter().next().map(|it| it.reason));
             if piece.next.is_none() {
-                break Ok(());
+                break;
             }
             (selection.from, selection.to) = (piece.next, Some(piece.to));
-        };
-        if ended.is_ok() || moved > 0 {
-            let action = if let Resend::Forward(to) = &to {
-                format!("Move messages to {to} from")
-            } else {
-                "Retry messages of".to_owned()
-            };
-            self.audit(&action, StoreKind::Queue, queue, Some(moved)).await;
         }
-        ended?;
         let Some(reason) = reason else { return Ok(moved) };
         let text = format!("{moved} messages were moved, and {stuck} stay in the queue: {reason}");
         Err(Refusal::new(Code::IllegalState, queue, text).into())
@@ -225,15 +201,15 @@ impl<B: Backend> Call<'_, B> {
     }
 }
 
-/// Deletes a destination with its messages. False if it does not exist, which is no error in ActiveMQ.
+/// Deletes a destination with its messages. One that does not exist is no error in ActiveMQ.
 pub(crate) async fn delete(
     backend: &impl Backend,
     kind: StoreKind,
     name: &str,
     force: bool,
-) -> Result<bool, Refusal> {
+) -> Result<(), Refusal> {
     match backend.ask(ask::delete_store(kind, name.to_owned(), false, force, true)).await {
-        Err(refusal) if matches!(refusal.code, Code::UnknownQueue | Code::ChannelNotFound) => Ok(false),
-        deleted => deleted.map(|_| true),
+        Err(refusal) if matches!(refusal.code, Code::UnknownQueue | Code::ChannelNotFound) => Ok(()),
+        deleted => deleted.map(drop),
     }
 }

@@ -4,6 +4,7 @@
 //! together (`written`). It must never know how a request is carried out, HTTP, or the command line.
 
 pub mod ask;
+mod audit;
 mod bridges;
 mod count;
 mod drain;
@@ -23,6 +24,7 @@ mod transactions;
 mod view;
 mod written;
 
+pub use audit::{Access, AccessKind};
 pub use bridges::{BridgeCounters, BridgeFlowView, BridgeView};
 pub use count::{ClientCount, CountRequest, Counts, EndCount, MAX_ENDS, StoreCount};
 pub use drain::{Backlog, Drained};

@@ -148,6 +148,8 @@ pub enum Origin {
 /// One request of an operator.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Request {
+    /// A request whose response is [`Audited`](crate::Response::Audited) if it has changed, read or filled a destination.
+    Audited(Box<Request>),
     /// Carries out a request if a principal has the permissions for it. All other requests are the broker's own.
     As {
         /// The principal.
@@ -622,7 +624,7 @@ impl Request {
         use crate::{MonitorRequest as M, NetworkRequest as N};
         use ConsoleRequest as C;
         match self {
-            Self::As { request, .. } => request.is_inquiry(),
+            Self::As { request, .. } | Self::Audited(request) => request.is_inquiry(),
             Self::Console(request) => matches!(
                 request,
                 C::Count(_)

@@ -19,6 +19,9 @@ use std::collections::BTreeMap;
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(untagged)]
 pub enum Response {
+    /// A response, and the access that the engine has granted for it.
+    #[serde(skip)]
+    Audited(Box<(crate::Access, Response)>),
     /// The principal of a login.
     Principal(String),
     /// The names that a principal may see; `None` for all.

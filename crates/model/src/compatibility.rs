@@ -268,4 +268,8 @@ behaviours! {
         before: "A link's `include` does not limit a connection that its peer opens under another link name.",
         after: "Such a connection carries only what the links defined for that peer include.",
     }
+    AuditResources("audit-resources", V0_5, Scope::CommandLine) {
+        before: "The `resource` of an audit record is the path or the address of the request, such as `queues/orders/purge`.",
+        after: "Each resource has one spelling, such as `queue://orders` or `links/munich`.",
+    }
 }

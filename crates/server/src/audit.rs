@@ -5,8 +5,10 @@
 use crate::auth::login::{Caller, since_1970};
 use crate::handoff::admin::{AdminError, AdminHandle};
 use crate::stats::{Statistics, append_lines, json_message};
+pub(crate) use postroad_api::AccessKind as Kind;
 use postroad_api::{Notice, ask};
 use postroad_config::{Config, SecurityMode};
+use postroad_model::compatibility::{Behaviour, Compatibility};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
@@ -28,14 +30,6 @@ const TEXT_BYTES: usize = 512;
 /// How long the engine may take to store a batch. On a full disk it may never respond.
 const STORE_WITHIN: Duration = Duration::from_secs(4);
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "lowercase")]
-pub(crate) enum Kind {
-    Change,
-    Read,
-    Send,
-}
-
 /// One line of the log.
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct Record {
@@ -47,8 +41,11 @@ pub(crate) struct Record {
     pub(crate) peer: String,
     protocol: &'static str,
     pub(crate) action: String,
-    /// The path of a request, or the address of a browser.
+    /// The resource as the request has spelled it, until [`Record::spell`].
     resource: String,
+    /// The one spelling of the resource, if that differs.
+    #[serde(skip)]
+    resolved: Option<String>,
     /// The number of messages.
     pub(crate) count: Option<u64>,
 }
@@ -59,7 +56,19 @@ impl Record {
         let peer = caller.map(|caller| caller.via.peer.to_string()).unwrap_or_default();
         let protocol = caller.map_or("link", |caller| caller.via.protocol.as_str());
         let (action, resource) = (bounded(action), bounded(resource));
-        Self { time: since_1970(), kind, user, peer, protocol, action, resource, count: None }
+        Self { time: since_1970(), kind, user, peer, protocol, action, resource, resolved: None, count: None }
+    }
+
+    /// Sets the one spelling of its resource.
+    pub(crate) fn resolve(&mut self, resource: String) {
+        self.resolved = Some(bounded(resource));
+    }
+
+    fn spell(&mut self, compatibility: Compatibility) {
+        if let Some(resolved) = self.resolved.take().filter(|_| compatibility.has(Behaviour::AuditResources))
+        {
+            self.resource = resolved;
+        }
     }
 
     /// Adds to the action what the request or its response said.
@@ -92,10 +101,14 @@ struct Pending {
 pub(crate) struct Audit(Option<mpsc::Sender<Pending>>);
 
 impl Audit {
-    pub(crate) fn new(config: &Config) -> (Self, Writer) {
+    pub(crate) fn new(config: &Config, compatibility: Compatibility) -> (Self, Writer) {
         let (sender, pending) = mpsc::channel(BACKLOG);
-        let writer =
-            Writer { pending, directory: config.data_dir.clone(), address: config.log.audit.clone() };
+        let writer = Writer {
+            pending,
+            directory: config.data_dir.clone(),
+            address: config.log.audit.clone(),
+            compatibility,
+        };
         (Self((config.security.mode != SecurityMode::Open).then_some(sender)), writer)
     }
 
@@ -151,6 +164,7 @@ pub(crate) struct Writer {
     pending: mpsc::Receiver<Pending>,
     directory: PathBuf,
     address: Option<String>,
+    compatibility: Compatibility,
 }
 
 impl Writer {
@@ -160,6 +174,9 @@ impl Writer {
             tokio::select! {
                 count = self.pending.recv_many(&mut batch, BACKLOG) => if count == 0 { return },
                 _ = stop.wait_for(|stop| *stop), if !self.pending.is_closed() => self.pending.close(),
+            }
+            for pending in &mut batch {
+                pending.record.spell(self.compatibility);
             }
             let records = batch.iter().map(|pending| pending.record.clone());
             let (changes, others) = records.partition(|record| record.kind == Kind::Change);

@@ -2,7 +2,7 @@
 
 use crate::audit::{Audit, Kind, Record};
 use crate::auth::login::{Caller, since_1970};
-use crate::handoff::admin::{AdminError, AdminHandle};
+use crate::handoff::admin::{Accesses, AdminError, AdminHandle};
 use crate::http::ServerInfo;
 use crate::reactor::protocols::dead_letter_queue;
 use crate::stats::{Machine, Statistics};
@@ -60,7 +60,8 @@ impl Tools {
             }
             None => self.admin.clone(),
         };
-        Ok(Session { tools: self, admin, caller })
+        let accesses = Accesses::default();
+        Ok(Session { tools: self, admin: admin.audited(&accesses), accesses, caller })
     }
 
     /// Carries out the request of a client's connection.
@@ -78,6 +79,7 @@ impl Tools {
 pub(crate) struct Session {
     tools: Arc<Tools>,
     admin: AdminHandle,
+    accesses: Accesses,
     pub(crate) caller: Option<Caller>,
 }
 
@@ -101,6 +103,12 @@ impl Backend for Session {
         {
             tracing::warn!(%user, peer = %via.peer, error = %refusal, "a tool's request was refused");
         }
+        for (access, count) in self.accesses.take(Kind::Change) {
+            let action = format!("{} {}", access.action, access.resource);
+            let mut record = Record::new(Kind::Change, self.caller.as_ref(), action, access.resource);
+            record.count = count;
+            self.tools.audit.note(&self.tools.statistics, record).await;
+        }
         answer
     }
 
@@ -117,11 +125,13 @@ impl Backend for Session {
 
     async fn audit(&self, Audited { access, action, resource, count }: Audited) {
         let kind = match access {
-            Access::Change => Kind::Change,
             Access::Read => Kind::Read,
             Access::Send => Kind::Send,
         };
         let mut record = Record::new(kind, self.caller.as_ref(), action, resource);
+        if let Some((access, _)) = self.accesses.take(kind).pop() {
+            record.resolve(access.resource);
+        }
         record.count = count;
         self.tools.audit.note(&self.tools.statistics, record).await;
     }

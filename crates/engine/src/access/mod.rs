@@ -3,6 +3,8 @@
 //! A right is asked for when an address is resolved, never for a message. When users, groups or entries change, producers are
 //! placed again with their next message, and consumers that lost their right are closed at once.
 
+mod addresses;
+pub(crate) mod audit;
 mod border;
 mod catalog;
 pub(crate) mod commands;
@@ -651,10 +653,12 @@ impl Broker {
             return Ok(None);
         }
         let intent = if right == Right::Send { Intent::Put } else { Intent::Get };
-        let Some(subject) = state.subject_of(&self.address_meant(conn, address), intent) else {
-            return Ok(None);
-        };
-        state.check_right(user, right, &subject)?;
+        let address = self.address_meant(conn, address);
+        let verdict = |subject: &Subject| state.verdict(user, right, subject);
+        let Some(subject) = state.subject_to_check(&address, intent, verdict) else { return Ok(None) };
+        state
+            .check_right(user, right, &subject)
+            .map_err(|it| addresses::as_written(it, &address, &subject))?;
         Ok(Some((right, subject)))
     }
 

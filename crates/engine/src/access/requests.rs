@@ -1,9 +1,10 @@
 //! The permissions that each management request needs. The matches have no catch-all arm, so a new request must declare its own.
 
+use super::addresses::as_written;
 use super::{Subject, refuse_unless};
 use crate::admin::{
     Backlog, ConsoleRequest, DeletedRequest, InterestRequest, MonitorRequest, NetworkRequest, ObjectChange,
-    PolicyRequest, Proposal, Request, Resend, Selection, SettingsView, StoreKind, TopicRequest,
+    ObjectQuery, PolicyRequest, Proposal, Request, Resend, Selection, SettingsView, StoreKind, TopicRequest,
     TransactionRequest,
 };
 use crate::link::routing::no_route::WAY_QUEUE;
@@ -79,12 +80,19 @@ impl Operator<'_> {
             R::ShowObject { channel: name, .. } => self.sources(name).try_for_each(|it| self.inspect(&it)),
             R::Interest(
                 InterestRequest::Show { channel: name } | InterestRequest::Explain { channel: name, .. },
-            ) => self.inspect(&channel(name)),
+            ) => self.inspect_channel(name),
+            // An empty list would tell a denied channel from a missing one. A filter's list is filtered.
+            R::ListObjects { channel: Some(name) }
+            | R::PageObjects { query: ObjectQuery { channel: Some(name), .. }, .. }
+                if !name.contains(['+', '#', '$']) =>
+            {
+                self.inspect_channel(name)
+            }
             R::CreateJoin { settings, .. } | R::AlterJoin { settings, .. } => self.put_join(settings),
             R::PutDefinition { name, definition: Definition::Policy(policy) } => {
                 self.change_policy(name, Some(policy))
             }
-            R::PutDefinition { definition, .. } => self.put_definition(definition),
+            R::PutDefinition { name, definition } => self.put_definition(name, definition),
             R::Explain { address, intent } => self.explain(address, *intent),
             R::Trace { address, .. } => {
                 self.need(View, &Subject::Broker).and_then(|()| self.explain(address, Intent::Put))
@@ -112,12 +120,12 @@ impl Operator<'_> {
             }
             R::ExplainRight { .. } | R::ListDifferences { .. } => self.inspect(&Subject::Broker),
             R::DeleteDefinition { noun: Noun::Policy, name } => self.change_policy(name, None),
-            R::DeleteJoin { .. }
-            | R::EnableJoin { .. }
-            | R::DeleteDefinition { .. }
-            | R::EnableBridge { .. }
-            | R::Link { .. } => self.need(Manage, &Subject::Broker),
+            R::DeleteDefinition { noun, name } => self.change_definition(*noun, name),
+            R::DeleteJoin { .. } | R::EnableJoin { .. } | R::EnableBridge { .. } | R::Link { .. } => {
+                self.need(Manage, &Subject::Broker)
+            }
             R::As { .. }
+            | R::Audited(_)
             | R::Visibility { .. }
             | R::Grants { .. }
             | R::Configure(_)
@@ -337,20 +345,31 @@ impl Operator<'_> {
         self.need_either(View, Manage, subject)
     }
 
-    fn subject_at(&self, address: &Address, intent: Intent) -> Subject {
-        self.state.subject_of(address, intent).unwrap_or_else(|| match address.kind {
+    /// An address that leads nowhere needs the permission for what it may mean later.
+    fn need_at(&self, right: Right, address: &Address, intent: Intent) -> Checked {
+        let subject = self.state.subject_to_check(address, intent, |it| self.verdict(right, it));
+        let subject = subject.unwrap_or_else(|| match address.kind {
             Some(Kind::Topic | Kind::Channel) => channel(&address.name),
             _ => Subject::Queue(address.name.clone()),
-        })
+        });
+        self.need(right, &subject).map_err(|refusal| as_written(refusal, address, &subject))
+    }
+
+    /// The error for a missing channel tells whether a queue has its name.
+    fn inspect_channel(&self, name: &str) -> Checked {
+        self.inspect(&channel(name))?;
+        let queue = Subject::Queue(name.to_owned());
+        let is_channel = self.state.channels.contains_key(normalise_channel_name(name).as_str());
+        if !is_channel && self.verdict(View, &queue).entry.is_some() { self.inspect(&queue) } else { Ok(()) }
     }
 
     pub(crate) fn send_to(&self, address: &Address) -> Checked {
-        self.need(Send, &self.subject_at(address, Intent::Put))
+        self.need_at(Send, address, Intent::Put)
     }
 
     fn explain(&self, address: &str, intent: Intent) -> Checked {
         let address = Address::parse(address, None)?;
-        self.need(View, &self.subject_at(&address, intent))?;
+        self.need_at(View, &address, intent)?;
         // The response names the target of an alias.
         match resolve(self.state, &Ask::new(&address, intent), &mut ()) {
             Ok(Place::Queue(target)) if target != address.name => self.need(View, &Subject::Queue(target)),
@@ -546,12 +565,36 @@ impl Operator<'_> {
         }
         match resolve(self.state, &Ask::new(&address, intent), &mut ()) {
             Ok(Place::Topics(filter)) => self.need(right, &Subject::Topics(filter)),
-            _ => self.need(right, &self.subject_at(&address, intent)),
+            _ => self.need_at(right, &address, intent),
         }
     }
 
-    fn put_definition(&self, definition: &Definition) -> Checked {
+    /// A topic object or a stream decides what happens to the publications on its topic.
+    fn manage_topic_of(&self, name: &str, definition: &Definition) -> Checked {
+        let topic = |string: &str| self.need(Manage, &Subject::Topic(string.to_owned()));
+        match definition {
+            Definition::Topic(settings) => topic(settings.string_of(name)),
+            Definition::Stream(stream) => {
+                topic(if stream.topic_string.is_empty() { name } else { &stream.topic_string })?;
+                self.need(Manage, &Subject::Queue(name.to_owned()))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// A definition with the name of a queue gets the messages that are sent to that name.
+    fn change_definition(&self, noun: Noun, name: &str) -> Checked {
         self.need(Manage, &Subject::Broker)?;
+        if noun.is_queue_like() {
+            return self.need_literal(Manage, name);
+        }
+        let stored = self.state.definitions.get(&(noun, name.to_owned()));
+        stored.map_or(Ok(()), |stored| self.manage_topic_of(name, &stored.definition))
+    }
+
+    fn put_definition(&self, name: &str, definition: &Definition) -> Checked {
+        self.change_definition(definition.noun(), name)?;
+        self.manage_topic_of(name, definition)?;
         let send = |to: &str| self.need(Send, &self.state.subject_written(to, None));
         match definition {
             Definition::Subscription(subscription) => {
@@ -561,13 +604,13 @@ impl Operator<'_> {
             Definition::Alias(alias) => send(&alias.target),
             Definition::Remote(remote) => send(&remote.queue),
             Definition::Bridge(bridge) => self.put_bridge(bridge),
+            Definition::Template(template) => self.put_queue(name, &template.0),
             Definition::Policy(_)
             | Definition::BrokerAlias(_)
             | Definition::Link(_)
             | Definition::Topic(_)
             | Definition::Authority(_)
             | Definition::Stream(_)
-            | Definition::Template(_)
             | Definition::User(_) => Ok(()),
         }
     }

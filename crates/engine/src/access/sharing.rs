@@ -77,15 +77,15 @@ impl Broker {
         let principal = self.user_of(conn);
         let topics = self.storage.state.objects[&key].settings.topics.as_ref();
         if topics.is_some_and(|it| it.user != principal && user_name(&it.user) == user_name(principal)) {
-            self.set_principal(key, conn);
+            self.set_principal(key, self.user_of(conn).to_owned());
         }
     }
 
-    fn set_principal(&mut self, key: ObjectKey, conn: ConnId) {
+    pub(super) fn set_principal(&mut self, key: ObjectKey, principal: String) {
         let object = &self.storage.state.objects[&key];
         let mut settings = (*object.settings).clone();
         let Some(topics) = settings.topics.as_mut() else { return };
-        self.user_of(conn).clone_into(&mut topics.user);
+        topics.user = principal;
         let (reader, durable) = (object.reader, settings.persistent);
         self.storage.record(Record::ObjectAltered { object: key, settings }, durable);
         self.storage.state.readers[reader].cleared = None;
@@ -169,7 +169,7 @@ impl Broker {
             has_lost(state, &topics.user, &topics.filter) && state.may_have_all(heir, &topics.filter);
         if inherits {
             tracing::warn!(subscription = %object.name, from = user_name(&topics.user), to = user_name(heir), "a shared subscription goes by the rights of another user");
-            self.set_principal(key, conn);
+            self.set_principal(key, self.user_of(conn).to_owned());
         }
         inherits
     }

@@ -1,12 +1,37 @@
-//! Warnings about users that come and go. Entries name a user by its name, so a new user of that name has them.
+//! Users that come and go. Entries name a user by its name, so a new user of that name has them. It gets no session of the former one.
 
+use crate::broker::Broker;
+use crate::session::manager::SessionManager;
 use crate::state::State;
+use crate::topic::network::register_of;
 use postroad_access::Person;
 use postroad_model::definition::Noun;
+use postroad_model::login::user_name;
 use std::collections::BTreeMap;
 
 /// Entries that a warning names.
 const NAMED: usize = 10;
+
+impl Broker {
+    /// Gives the sessions and subscriptions of a deleted user a name that no user can have. Their backlogs stay for an operator.
+    pub(crate) fn disown(&mut self, user: &str) {
+        let state = &self.storage.state;
+        // The configuration file may have a user of this name.
+        if !state.was_deleted(user) {
+            return;
+        }
+        let former = format!("{user}|deleted");
+        // A network subscription belongs to the users of this name at all brokers.
+        let own = state.objects.values().filter(|object| {
+            object.settings.topics.as_ref().is_some_and(|it| user_name(&it.user) == user)
+                && register_of(state, object).is_none()
+        });
+        for key in own.map(|object| object.key).collect::<Vec<_>>() {
+            self.set_principal(key, former.clone());
+        }
+        SessionManager::new(self).change_user(user, &former);
+    }
+}
 
 impl State {
     /// Warnings for an operator who makes a user, or changes one.

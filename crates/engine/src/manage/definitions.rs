@@ -48,6 +48,9 @@ pub(super) fn delete_definition(engine: &mut Engine, noun: Noun, name: String) -
         links::check_nothing_in_doubt(engine.state(), &name)?;
     }
     undefine(engine, noun, &name);
+    if noun == Noun::User {
+        engine.broker.disown(&name);
+    }
     Ok(Response::Deleted { name })
 }
 
@@ -62,6 +65,9 @@ pub(super) fn undefine(engine: &mut Engine, noun: Noun, name: &str) {
     let link = engine.state().links.named(name).filter(|_| noun == Noun::Link);
     let queue = link.and_then(Link::transmission_queue).map(str::to_owned);
     engine.storage().record(Record::Undefined { noun, name: name.to_owned() }, true);
+    if noun == Noun::Link {
+        crate::link::peer::filters::note_refused_peer(engine.storage(), name, "");
+    }
     topic::subscribe::end_subscription_named(&mut engine.broker, noun, name);
     if let Some(queue) = queue {
         Detours::new(&mut engine.broker).drop_unserved(&queue);

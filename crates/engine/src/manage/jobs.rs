@@ -68,12 +68,7 @@ pub(super) fn cancel(
 ) -> Result<Response, Refusal> {
     let mut numbers: BTreeMap<StoreKey, Vec<u64>> = BTreeMap::new();
     for id in ids {
-        let store =
-            storage.state.stores.if_awake(id.store).filter(|it| !it.deleted && first_uid(it) == id.uid);
-        let Some((store, scheduled)) = store.and_then(|it| Some((it, it.schedule.get(id.number)?))) else {
-            continue;
-        };
-        let (kind, destination) = destination_of(&storage.state, store, &scheduled.event);
+        let Some((kind, destination)) = destination_of_job(&storage.state, id) else { continue };
         authorize(&storage.state, principal, Right::Manage, kind, &destination)?;
         numbers.entry(id.store).or_default().push(id.number);
     }
@@ -85,6 +80,12 @@ pub(super) fn cancel(
         storage.unschedule(store, &numbers, Unscheduling::Cancelled);
     }
     Ok(Response::Purged { purged })
+}
+
+/// The destination of a scheduled message, unless that is gone.
+pub(crate) fn destination_of_job(state: &State, id: &JobId) -> Option<(StoreKind, Arc<str>)> {
+    let store = state.stores.if_awake(id.store).filter(|it| !it.deleted && first_uid(it) == id.uid)?;
+    Some(destination_of(state, store, &store.schedule.get(id.number)?.event))
 }
 
 /// The identity that a store keeps over restarts.

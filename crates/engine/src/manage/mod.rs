@@ -14,7 +14,7 @@ mod drain;
 mod excerpt;
 mod export;
 mod interest;
-mod jobs;
+pub(crate) mod jobs;
 pub(crate) mod joins;
 mod kept_readers;
 pub(crate) mod links;

@@ -1,5 +1,6 @@
 //! Requests of operators that must look at messages which are on disk only: they wait until these are read.
 
+use crate::access::audit;
 use crate::admin::{ConsoleRequest, MonitorRequest, Request};
 use crate::engine::Engine;
 use crate::manage;
@@ -7,6 +8,11 @@ use crate::scheduler::Task;
 
 /// Carries out an operator's request, and answers it unless it is answered later.
 pub(crate) fn take_request(engine: &mut Engine, reply: u64, request: Request) {
+    if let Request::Audited(request) = request {
+        let access = audit::access_of(engine.state(), &request);
+        engine.storage().work.audited.extend(access.map(|access| (reply, access)));
+        return take_request(engine, reply, *request);
+    }
     let inner = if let Request::As { request, .. } = &request { &**request } else { &request };
     let looks = matches!(
         inner,

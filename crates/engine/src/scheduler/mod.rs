@@ -152,6 +152,8 @@ pub(crate) struct Work {
     pub(crate) knows_time: bool,
     /// True while records of the journal are read back.
     pub(crate) replaying: bool,
+    /// The accesses of the audited requests that have no answer yet, by reply.
+    pub(crate) audited: BTreeMap<u64, crate::admin::Access>,
     entropy: Entropy,
     pub(crate) tasks: VecDeque<Task>,
     /// Tasks that have used up what a turn may look at. They go on once in each round of the others.
@@ -186,6 +188,7 @@ impl Work {
             ahead: None,
             knows_time: false,
             replaying: false,
+            audited: BTreeMap::new(),
             entropy: Entropy::new(seed),
             tasks: VecDeque::new(),
             costly: VecDeque::new(),
@@ -305,6 +308,10 @@ impl Work {
 
     /// Answers an operator, who is shown nothing that a crash could take back.
     pub(crate) fn answer_operator(&mut self, reply: u64, result: Result<Response, Refusal>) {
+        let result = match self.audited.remove(&reply) {
+            Some(access) => result.map(|response| Response::Audited(Box::new((access, response)))),
+            None => result,
+        };
         self.emit(self.latest_step(), Effect::AdminReply { reply, result: Box::new(result) });
     }
 

@@ -177,6 +177,18 @@ impl<'a> SessionManager<'a> {
         settings::topic_to_publish(&self.broker.storage.state, &will.topic).map(|_| ())
     }
 
+    /// Gives all sessions of a user to another one.
+    pub(crate) fn change_user(&mut self, from: &str, to: &str) {
+        let all = self.state().sessions.all.iter().filter(|(_, it)| user_name(&it.user) == from);
+        let all: Vec<_> = all.map(|(key, it)| (*key, it.client.clone(), it.expiry, it.left)).collect();
+        for (key, client, expiry, left) in all {
+            self.change(key, SessionChange::Begun { client, user: to.to_owned(), expiry });
+            if left != 0 {
+                self.change(key, SessionChange::Left { at: left });
+            }
+        }
+    }
+
     /// A client comes back to its session. Whether it goes on with it: else it is over.
     pub(super) fn resume(&mut self, key: SessionKey, user: &str, clean: bool) -> bool {
         let state = &self.broker.storage.state;

@@ -4,7 +4,7 @@ use crate::handoff::bridges::Bridges;
 use crate::handoff::visible::{FilteredPage, Visible};
 use crate::startup::define::ReadFile;
 use postroad_api::ask::Ask;
-use postroad_api::{Origin, Reload, Request, Response};
+use postroad_api::{Access, AccessKind, Origin, Reload, Request, Response};
 use postroad_config::Config;
 use postroad_model::refusal::{Code, Refusal};
 use std::collections::BTreeSet;
@@ -44,6 +44,30 @@ pub struct AdminHandle {
     origin: Origin,
     /// The names that responses may contain.
     pub(crate) visible: Visible,
+    /// The place for the accesses of its requests, if they are audited.
+    accesses: Option<Accesses>,
+}
+
+/// The accesses that the engine has granted for one request of an operator, each with its number of changed messages.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Accesses(Arc<std::sync::Mutex<Vec<Granted>>>);
+
+type Granted = (Access, Option<u64>);
+
+impl Accesses {
+    fn add(&self, access: Access, response: &Response) {
+        let count = match response {
+            Response::Purged { purged: count } | Response::Resent { resent: count, .. } => Some(*count),
+            _ => None,
+        };
+        self.0.lock().unwrap_or_else(std::sync::PoisonError::into_inner).push((access, count));
+    }
+
+    /// Removes those of one kind.
+    pub(crate) fn take(&self, kind: AccessKind) -> Vec<Granted> {
+        let mut all = self.0.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
+        all.extract_if(.., |(access, _)| access.kind == kind).collect()
+    }
 }
 
 /// Why a request has no answer.
@@ -80,7 +104,13 @@ impl AdminHandle {
             principal: None,
             origin: Origin::Local,
             visible: Visible::default(),
+            accesses: None,
         }
+    }
+
+    /// The same handle, which notes the accesses of its requests.
+    pub(crate) fn audited(self, accesses: &Accesses) -> Self {
+        Self { accesses: Some(accesses.clone()), ..self }
     }
 
     /// A handle with the permissions of a principal.
@@ -152,13 +182,22 @@ impl AdminHandle {
     /// The engine's refusal, or that there is no engine to answer.
     pub async fn ask<T>(&self, Ask { name, request, read, .. }: Ask<T>) -> Result<T, AdminError> {
         if self.visible.is_all() {
-            return typed(name, read, answer(self.send(request).await?).await?);
+            return typed(name, read, self.request(request).await?);
         }
+        typed(name, read, self.request_visible(request).await?)
+    }
+
+    /// A response with only the names that the principal may view.
+    async fn request_visible(&self, request: Request) -> Result<Response, AdminError> {
         let mut page = FilteredPage::new(request);
         loop {
-            let response = answer(self.send(page.request()).await?).await?;
-            if let Some(complete) = page.add(&self.visible, response)? {
-                return typed(name, read, complete);
+            let added = match self.request(page.request()).await {
+                Ok(response) => page.add(&self.visible, response),
+                Err(AdminError::Refused(refusal)) => Err(refusal),
+                Err(other) => return Err(other),
+            };
+            if let Some(complete) = added.map_err(|refusal| page.conceal(refusal))? {
+                return Ok(complete);
             }
         }
     }
@@ -173,7 +212,7 @@ impl AdminHandle {
     /// # Errors
     /// As [`AdminHandle::ask`].
     pub async fn request(&self, request: Request) -> Result<Response, AdminError> {
-        answer(self.send(request).await?).await
+        self.answer(self.send(request).await?).await
     }
 
     /// Begins a change of a definition, once nobody else is at one. Without this, a change of one setting that read the
@@ -193,6 +232,7 @@ impl AdminHandle {
             },
             None => request,
         };
+        let request = if self.accesses.is_some() { Request::Audited(Box::new(request)) } else { request };
         self.sender.send((Box::new(request), answer)).await.map_err(|_| AdminError::Stopped)?;
         // Here, because the operator may not wait for the answer. The reactor's question comes behind this request.
         if is_about_bridge {
@@ -200,13 +240,20 @@ impl AdminHandle {
         }
         Ok(answered)
     }
+
+    async fn answer(&self, answered: Answer) -> Result<Response, AdminError> {
+        Ok(match (answered.await.map_err(|_| AdminError::Stopped)??, &self.accesses) {
+            (Response::Audited(audited), Some(accesses)) => {
+                let (access, response) = *audited;
+                accesses.add(access, &response);
+                response
+            }
+            (response, _) => response,
+        })
+    }
 }
 
 type Answer = oneshot::Receiver<Result<Response, Refusal>>;
-
-async fn answer(answered: Answer) -> Result<Response, AdminError> {
-    Ok(answered.await.map_err(|_| AdminError::Stopped)??)
-}
 
 /// The one place where a response becomes the answer that its request declares.
 pub(crate) fn typed<T>(
@@ -247,10 +294,10 @@ impl Change<'_> {
     /// The same for those who read the response themselves.
     pub(crate) async fn request(self, request: Request) -> Result<Response, AdminError> {
         let answered = self.handle.send(request).await?;
-        let visible = &self.handle.visible;
+        let handle = self.handle;
         drop(self);
-        let mut response = answer(answered).await?;
-        visible.filter(&mut response)?;
+        let mut response = handle.answer(answered).await?;
+        handle.visible.filter(&mut response)?;
         Ok(response)
     }
 

@@ -6,6 +6,7 @@ use postroad_api::{
     Response, StoreKind, TopicRequest,
 };
 use postroad_model::definition::{Definition, Noun, topics_of_queue};
+use postroad_model::name::shorten;
 use postroad_model::refusal::{Code, Refusal};
 use std::sync::Arc;
 
@@ -126,6 +127,7 @@ impl Visible {
         use Response as R;
         match response {
             _ if self.is_all() => {}
+            R::Audited(audited) => return self.filter(&mut audited.1),
             R::Join(join) => return refuse_unless(self.join(join), &join.name),
             R::Definition(view) => return refuse_unless(self.filter_definition(view), &view.name),
             R::Stores { items } => items.retain(|it| self.store(it.kind, &it.name)),
@@ -224,6 +226,21 @@ impl FilteredPage {
 
     pub(super) fn request(&self) -> Request {
         self.request.clone()
+    }
+
+    /// Gives a hidden definition and a missing one the same refusal (AU-14).
+    pub(super) fn conceal(&self, refusal: Refusal) -> Refusal {
+        let (noun, name) = match &self.request {
+            Request::ShowJoin { name } => (Noun::Join, name),
+            Request::ShowDefinition { noun, name } => (*noun, name),
+            _ => return refusal,
+        };
+        if ![Code::NotAuthorized, noun.not_found()].contains(&refusal.code) {
+            return refusal;
+        }
+        let text =
+            format!("there is no {} for whose destinations you have the permission 'view'", noun.named(name));
+        Refusal::new(noun.not_found(), shorten(name), text)
     }
 
     /// Takes a response, and returns the whole page once it is complete.

@@ -8,6 +8,7 @@ use super::rights::{Asker, Redaction, Subject};
 use super::routes::rights_for;
 use crate::audit::{Kind, Record};
 use crate::auth::login::Caller;
+use crate::handoff::admin::{Accesses, AdminHandle};
 use crate::handoff::visible::Visible;
 use axum::body::to_bytes;
 use axum::extract::rejection::RawPathParamsRejection;
@@ -57,6 +58,7 @@ pub(super) async fn permit(
         text = text.replace(&format!("{{{name}}}"), value);
     }
     let mut record = Record::new(kind, request.extensions().get(), text, percent_decoded(&path));
+    record.resolve(resource_in(&path));
     if let Some(from_afar) = request.extensions().get::<FromAfar>() {
         record.user.clone_from(&from_afar.user);
     }
@@ -64,6 +66,17 @@ pub(super) async fn permit(
     // A task of its own: a caller who hangs up must not leave a change half made, or without its record.
     let response = if kind == Kind::Read { recorded.await? } else { tokio::spawn(recorded).await?? };
     Ok(redaction.apply(&path, response).await)
+}
+
+/// The resource of a path without its action: `links/munich` for `links/munich/stop`.
+fn resource_in(path: &str) -> String {
+    let path = path.strip_prefix("network/").unwrap_or(path);
+    let parts = match path.split('/').next() {
+        Some("config" | "invitations") => 1,
+        Some("at") => usize::MAX,
+        _ => 2,
+    };
+    percent_decoded(&path.split('/').take(parts).collect::<Vec<_>>().join("/"))
 }
 
 impl Gate {
@@ -90,7 +103,8 @@ impl Gate {
         let urls = has_urls && (may_only_look || !asker.allows(Right::Manage, RightOn::Broker).await?);
         let mut admin = asker.admin.filtered().await?;
         let redaction = Redaction { suggestions: !admin.visible.is_all(), urls };
-        if *right != Right::View {
+        // An export is refused unless its caller may view everything.
+        if *right != Right::View && path != "config/export" {
             // The response to a change is about what was changed, and needs no `view`.
             admin.visible = Visible::default();
         }
@@ -120,12 +134,18 @@ pub(super) struct Items(pub(super) usize);
 async fn run_recorded(app: App, mut record: Record, mut request: Request, next: Next) -> ApiResult<Response> {
     let said = Said::default();
     request.extensions_mut().insert(said.clone());
+    let accesses = Accesses::default();
+    let admin = request.extensions_mut().remove::<AdminHandle>().unwrap_or_else(|| app.admin.clone());
+    request.extensions_mut().insert(admin.audited(&accesses));
     let (parts, mut body) = next.run(request).await.into_parts();
     if !parts.status.is_success() {
         return Ok(Response::from_parts(parts, body));
     }
     if let Some(detail) = parts.extensions.get().map(|Noted(text)| text.as_str()).or_else(|| said.get()) {
         record.add_detail(detail);
+    }
+    if let Some((access, _)) = accesses.take(record.kind).into_iter().next() {
+        record.resolve(access.resource);
     }
     record.count = match record.kind {
         Kind::Send => Some(1),

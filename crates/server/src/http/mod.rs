@@ -130,7 +130,7 @@ pub struct ServerInfo {
     /// Its disk and memory.
     pub(crate) machine: crate::stats::Machine,
     /// Facts about the other brokers.
-    pub(crate) network: Arc<tokio::sync::Mutex<overview::Network>>,
+    pub(crate) network: Arc<tokio::sync::Mutex<overview::Networks>>,
     /// The logins of consoles.
     pub(crate) sessions: session::Sessions,
     /// How other brokers reach this one.

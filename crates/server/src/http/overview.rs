@@ -118,6 +118,12 @@ pub(super) async fn activity(
     Ok(Json(json!({ "items": items })))
 }
 
+/// The time after which the facts that were fetched for one user are dropped.
+const KEPT_FOR_USER: Duration = Duration::from_secs(600);
+
+/// The facts about the network by user. `None` stands for all administrators.
+pub(crate) type Networks = BTreeMap<Option<String>, Network>;
+
 /// Facts about the network, and when they were asked for last.
 #[derive(Debug, Default)]
 pub(crate) struct Network {
@@ -126,7 +132,7 @@ pub(crate) struct Network {
     latest: NetworkOverview,
 }
 
-/// The whole network. All who look share one round of questions.
+/// The whole network. Administrators share one round of questions, and each other user has its own.
 pub(super) async fn network(app: App, _: NoParams) -> ApiResult<Json<NetworkOverview>> {
     if !app.admin.visible.is_all() {
         // Other brokers do not know the caller's permissions.
@@ -141,9 +147,20 @@ pub(super) async fn network(app: App, _: NoParams) -> ApiResult<Json<NetworkOver
         };
         return Ok(Json(merged(&app.info.name, &BTreeMap::from([(app.info.name.clone(), own)]), &[], now)));
     }
-    let mut network = app.info.network.lock().await;
+    // Another broker may deny names to a user who views everything here.
+    let mut limited = app.admin.principal().map(str::to_owned);
+    if let Some(principal) = &limited
+        && app.admin.ask(ask::grants(principal.clone())).await?.is_none()
+    {
+        limited = None;
+    }
+    let asking = if limited.is_some() { app.clone() } else { app.unrestricted() };
+    let mut networks = app.info.network.lock().await;
+    networks
+        .retain(|user, it| user.is_none() || it.asked.is_some_and(|asked| asked.elapsed() < KEPT_FOR_USER));
+    let network = networks.entry(limited).or_default();
     if network.asked.is_none_or(|asked| asked.elapsed() >= PERIOD / 2) {
-        network.refresh(&app.unrestricted()).await?;
+        network.refresh(&asking).await?;
     }
     Ok(Json(network.latest.clone()))
 }

@@ -189,7 +189,7 @@ impl Leaderless {
             tracing::warn!(site = shorten(&site), user, "an operator forces a site switch");
         }
         let (action, resource) =
-            (format!("Force site {site} to become the active one"), format!("sites/{site}/switch"));
+            (format!("Force site {site} to become the active one"), format!("sites/{site}"));
         let record = caller
             .filter(|_| !dry_run)
             .map(|caller| Record::new(Kind::Change, Some(&caller), action, resource));

@@ -118,11 +118,9 @@ pub(super) async fn change_own_password(
         let held = change.read(ask::settings(caller.user.clone())).await?;
         define(&app, change, &caller.user, &held, members).await?;
         let text = format!("Change the password of user {}", caller.user);
-        super::gate::note(
-            &app,
-            Record::new(Kind::Change, Some(&caller), text, "session/password".to_owned()),
-        )
-        .await;
+        let mut record = Record::new(Kind::Change, Some(&caller), text, "session/password".to_owned());
+        record.resolve(format!("users/{}", caller.user));
+        super::gate::note(&app, record).await;
         Ok(Json(json!({ "name": caller.user })))
     });
     changed.await?

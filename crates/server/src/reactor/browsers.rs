@@ -3,11 +3,14 @@
 use crate::audit::{Audit, Kind, Record};
 use crate::auth::login::Caller;
 use postroad_engine::{Command, ConsumerKey, ConsumerSource, Effect, LinkNo};
+use postroad_model::address::Address;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 struct Browser {
     address: String,
+    /// The destination that the engine has opened.
+    resource: String,
     /// `None` until the engine has accepted it.
     consumer: Option<ConsumerKey>,
     delivered: u64,
@@ -35,7 +38,10 @@ impl Browsers {
                     ConsumerSource::Temporary(_) => return,
                 };
                 self.close(*link);
-                self.open.insert(*link, Browser { address, consumer: None, delivered: 0 });
+                self.open.insert(
+                    *link,
+                    Browser { address, resource: String::new(), consumer: None, delivered: 0 },
+                );
             }
             Command::CloseConsumer { consumer, .. } => {
                 if let Some((&link, _)) = self.open.iter().find(|(_, it)| it.consumer == Some(*consumer)) {
@@ -48,11 +54,13 @@ impl Browsers {
 
     pub(super) fn effect(&mut self, effect: &Effect) {
         match effect {
-            Effect::ConsumerOpened { link, consumer, .. } => {
+            Effect::ConsumerOpened { link, consumer, resolved, .. } => {
                 let Some(browser) = self.open.get_mut(link) else { return };
                 browser.consumer = Some(*consumer);
-                let address = browser.address.clone();
-                self.record("Open a browser", address, None);
+                let name = Address::parse(&resolved.address, None)
+                    .map_or_else(|_| resolved.address.clone(), |it| it.name);
+                browser.resource = format!("{}://{name}", if resolved.is_queue { "queue" } else { "topic" });
+                self.record("Open a browser", &self.open[link], None);
             }
             Effect::Deliver(delivery) => {
                 self.open.entry(delivery.link).and_modify(|browser| browser.delivered += 1);
@@ -64,12 +72,17 @@ impl Browsers {
 
     fn close(&mut self, link: LinkNo) {
         if let Some(browser) = self.open.remove(&link).filter(|browser| browser.consumer.is_some()) {
-            self.record("Close a browser", browser.address, Some(browser.delivered));
+            self.record("Close a browser", &browser, Some(browser.delivered));
         }
     }
 
-    fn record(&self, action: &str, address: String, count: Option<u64>) {
-        let mut record = Record::new(Kind::Read, Some(&self.caller), action.to_owned(), address);
+    fn record(&self, action: &str, browser: &Browser, count: Option<u64>) {
+        let mut record =
+            Record::new(Kind::Read, Some(&self.caller), action.to_owned(), browser.address.clone());
+        // A composite has its parts in its address.
+        if !browser.address.contains(',') {
+            record.resolve(browser.resource.clone());
+        }
         record.count = count;
         self.audit.submit(record);
     }

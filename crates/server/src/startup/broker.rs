@@ -172,7 +172,7 @@ impl Broker {
         admin.read_file(&in_effect, &applied);
         let logins =
             Logins::new(config.security.mode, users).with_engine(admin.clone(), config.proxy.clone());
-        let (audit, audit_writer) = Audit::new(config);
+        let (audit, audit_writer) = Audit::new(config, compatibility);
         logins.know(made);
         certificates.guard(logins.clone());
         let (stop, stopped) = watch::channel(false);
