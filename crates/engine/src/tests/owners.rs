@@ -397,6 +397,25 @@ fn a_claim_that_ends_while_messages_go_home_leaves_their_order() {
     play(&mut net, "b: consume B2 jobs\npass 2\nb: got B2 = 1..3");
 }
 
+#[test]
+fn a_group_on_disk_keeps_its_order_while_a_claim_is_slow() {
+    let mut net = linked(&[(0, 1)]);
+    net.brokers[1].engine.broker.storage.state.settings.cache = 0;
+    play(
+        &mut net,
+        "ab: queue jobs
+         b: consume B jobs credit=0
+         a: publish jobs 1{group=g} 2{group=g}
+         b: stored jobs = 1 2
+         a: consume A jobs credit=0
+         pass 1",
+    );
+    (net.stalled, net.is_mute) = (Some(0), true);
+    play(&mut net, "b: close B\npass 4\na: publish jobs 3{group=g}");
+    net.stalled = None;
+    play(&mut net, "pass 2\na: credit A 3\npass 2\na: got A = 1..3");
+}
+
 /// A line in which only `a` defines the exclusive queue `jobs`.
 fn defined_at_one_end() -> Network {
     let mut net = linked(&[(0, 1), (1, 2)]);

@@ -127,6 +127,12 @@ fn begin_again(broker: &mut Broker, key: StoreKey, from: EventId) -> (usize, Opt
             }
             continue;
         }
+        // A message on disk counts as having no group, and would lose its place among the messages of its entry broker.
+        let is_shared = broker.storage.state.stores[key].expect_queue().routes.owners.is_some();
+        if is_shared && !broker.load_or_wait(key, event.id, Task::Talk) {
+            broker.storage.state.links.demand.reads_resting = true;
+            return (again, Some(event.id));
+        }
         let (state, store) = (&broker.storage.state, &broker.storage.state.stores[key]);
         let stays = match owner::owner_of(state, store, &event) {
             // With a new path it would lose its place among the messages of its entry broker.
