@@ -72,6 +72,23 @@ def test_a_refused_link_without_to_filters_the_connection_of_its_peer(make_broke
     eventually(lambda: routes(a, "INBOX"), ["B.to-a"])
 
 
+def test_publications_that_a_peer_may_not_send_block_no_others(make_broker, tmp_path):
+    users = '[[user]]\nname = "root"\npassword = "p"\n[[user]]\nname = "B"\npassword = "p"\nlink = true\ngroups = []\n'
+    entry = '[[topic]]\nname = "open"\n[[authority]]\nwho = "user:B"\ntopic = "open"\nallow = ["send"]\n'
+    entry += '[[user_limits]]\nwho = "user:B"\ndead_letters = 2\n'
+    a, b = make_broker(users + entry, name="A"), make_broker(name="B")
+    a.api.login = ("root", "p")
+    (tmp_path / "password").write_text("p")
+    b.link(a, auth={"user": "B", "password_file": str(tmp_path / "password")})
+    publications = a.connect(user="root", password="p").receiver("topic://#", credit=5)
+    eventually(lambda: "#" in json.dumps(b.api.must("GET", "network", "demand")))
+    sender = b.connect()
+    for topic in ["secret/x"] * 5 + ["open/x"]:
+        sender.sender(f"topic://{topic}").send(topic)
+    assert publications.receive().body == "open/x"
+    assert a.depth("DLQ", "queues") == 2
+
+
 def test_opposite_one_way_links_keep_their_own_filters(pair):
     a, b = pair
     a.link(b, "to-b", direction="out", exclude=PRIVATE)

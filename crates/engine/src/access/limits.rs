@@ -198,16 +198,19 @@ impl State {
         self.check_limit(user, Limit::DeadLetterBytes, || bytes + size)
     }
 
-    /// Whether a neighbour's answer to a temporary queue that is gone is discarded, as the messages in that queue were. That is so beyond
-    /// the dead letters of a neighbour with limited rights: it can never be delivered, so it must not wait and hold up the link.
-    pub(crate) fn discards_late_answer(
+    /// Whether a message is discarded because its neighbour has too many dead letters, and it must not wait and hold up the link. That
+    /// is an answer to a temporary queue that is gone, or a forbidden publication that a wildcard subscriber has drawn.
+    pub(crate) fn discards_beyond_quota(
         &self,
         conn: ConnId,
         queue: StoreKey,
         size: u64,
         why: &Refusal,
+        is_publication: bool,
     ) -> bool {
-        let link = self.links.of_conn(conn).filter(|_| why.code == Code::TempGone);
+        let is_undeliverable =
+            why.code == Code::TempGone || (is_publication && why.code == Code::NotAuthorized);
+        let link = self.links.of_conn(conn).filter(|_| is_undeliverable);
         let Some(user) = link.and_then(|link| self.party(link)).map(|party| party.person.user) else {
             return false;
         };
@@ -215,7 +218,8 @@ impl State {
         if is_beyond {
             tracing::warn!(
                 user,
-                "an answer to a temporary queue that is gone was discarded: its neighbour has too many dead letters"
+                reason = %why.code,
+                "a message that can't be delivered was discarded: its neighbour has too many dead letters"
             );
         }
         is_beyond

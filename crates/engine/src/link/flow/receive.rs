@@ -577,7 +577,8 @@ impl Intake<'_> {
     fn take_dead(&mut self, message: Incoming, carried: Carried, refusal: &Refusal) -> Result<(), Refusal> {
         let queue = self.broker.storage.dead_letter_queue();
         let size = message.message.len() as u64;
-        if self.state().discards_late_answer(self.conn, queue, size, refusal) {
+        let is_publication = self.target.is_some() && self.target == self.state().fanout.log;
+        if self.state().discards_beyond_quota(self.conn, queue, size, refusal, is_publication) {
             return Ok(());
         }
         self.broker.storage.state.check_dead_letters(self.conn, queue, size, refusal)?;
