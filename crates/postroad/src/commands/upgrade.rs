@@ -38,14 +38,20 @@ enum UpgradeVerb {
         /// The broker's configuration file, for its listeners and its 'compatibility'
         #[arg(long, value_name = "FILE")]
         config: Option<PathBuf>,
+        /// The value with which the broker is started, if that overrides its file. It applies with --config
+        #[arg(long, value_name = "VERSION|latest", env = "POSTROAD_COMPATIBILITY")]
+        compatibility: Option<Compatibility>,
     },
 }
 
 impl UpgradeCommand {
     /// Runs the command.
     pub(crate) fn run(self) -> Outcome {
-        let UpgradeVerb::Check { folder, config } = self.verb;
-        let config = config.as_deref().map(load).transpose()?;
+        let UpgradeVerb::Check { folder, config, compatibility } = self.verb;
+        let config = config.as_deref().map(load).transpose()?.map(|mut config| {
+            config.broker.compatibility = compatibility.or(config.broker.compatibility);
+            config
+        });
         let folder = backup::data_or_newest(folder)?;
         let report =
             check_upgrade(&folder, config.as_ref()).map_err(|error| Failure::failed(error.to_string()))?;
