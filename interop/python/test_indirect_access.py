@@ -159,7 +159,37 @@ def test_a_recreated_user_inherits_no_session_and_no_subscription(site):
 
 
 def test_a_manager_with_a_deny_gets_no_export(site):
-    site.let("broker", allow=["manage", "view"])
+    site.let("broker", allow=["manage"])
     assert site.team.call("GET", "config", "export").status == 200
     site.let("hr", queue="hr.>", deny=["view"])
     assert site.team.call("GET", "config", "export").code == "NOT_AUTHORIZED"
+
+
+def test_the_subscriptions_of_a_deleted_user_keep_the_entries_for_its_name(site):
+    site.api.must("PUT", "topics", "t", body={})
+    for user in ("jo", "al"):
+        site.api.must("PUT", "users", user, body={"password": "p", "groups": []})
+        site.api.must("PUT", "authorities", user, body={"who": f"user:{user}", "topic": "t", "allow": ["receive"]})
+    jo, al = (Device(site.mqtt_port, user, user=user, password="p") for user in ("jo", "al"))
+    for device in (jo, al):
+        device.connect()
+        device.subscribe("$share/group/t/x")
+    jo.leave()
+    site.api.must("DELETE", "users", "jo")
+    site.api.must("POST", "messages", body={"to": "topic://t/x", "body": "for the group"})
+    assert al.receive().payload == b"for the group"
+
+
+def test_a_subscription_that_may_receive_nothing_raises_an_alarm(site):
+    def alarms():
+        return [it["object"] for it in site.api.must("GET", "overview")["alarms"] if it["code"] == "SUBSCRIPTION_STOPPED"]
+
+    site.api.must("PUT", "topics", "t", body={})
+    site.let("topic", topic="t", allow=["receive"])
+    with Client(site.amqp_port, "laptop", user="pay", password="p") as client:
+        client.receiver("t/#", name="mail", capability="topic", durable=True)
+    site.api.must("DELETE", "authorities", "topic")
+    site.api.must("POST", "messages", body={"to": "topic://t/x"})
+    eventually(alarms, ["t/#::mail"])
+    site.let("topic", topic="t", allow=["receive"])
+    eventually(alarms, [])

@@ -107,9 +107,12 @@ def test_an_operator_is_warned_of_an_entry_that_misses_and_of_an_inherited_sessi
     site = make_site()
     for number, queue in enumerate(("pay.#", "queue://pay", "a,b")):
         assert "exact name" in str(site.let(f"e{number}", queue=queue, deny=["send"]))
-    password = site.api.must("PUT", "users", "kim", body={"groups": ["admin"]})["password"]
-    Device(site.mqtt_port, "till", clean=False, expiry=600, user="kim", password=password).connect()
-    site.api.must("DELETE", "users", "kim")
+    without_kim = site.config.read_text()
+    site.config.write_text(without_kim + '\n[[user]]\nname = "kim"\npassword = "k"\n')
+    site.api.must("POST", "config", "reload")
+    Device(site.mqtt_port, "till", clean=False, expiry=600, user="kim", password="k").connect()
+    site.config.write_text(without_kim)
+    site.api.must("POST", "config", "reload")
     assert "MQTT sessions" in str(site.api.must("PUT", "users", "kim", body={"groups": []}))
 
 

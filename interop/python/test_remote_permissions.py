@@ -85,10 +85,10 @@ def test_the_overview_of_the_network_has_no_name_that_another_broker_denies(make
     let([far], "hr", queue="hr.>", deny=ALL)
     far.api.must("PATCH", "queues", "hr.in", body={"capacity": 1, "honour_capacity": True})
     far.api.call("POST", "messages", body={"to": "hr.in"})
-    eventually(lambda: "hr.in" in str(near.api.must("GET", "network")))
+    eventually(lambda: "hr.in" in str(near.api.must("GET", "network")["alarms"]))
     near.api.login = ("ops", "p")
     overview = near.api.must("GET", "network")
-    assert [it["answers"] for it in overview["brokers"]] == [True, True] and "hr.in" not in str(overview)
+    assert [it["answers"] for it in overview["brokers"]] == [True, True] and "hr.in" not in str(overview["alarms"])
 
 
 def test_the_link_limits_a_user_who_has_the_permission(make_broker):

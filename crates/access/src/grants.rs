@@ -82,6 +82,12 @@ impl Grants {
         })
     }
 
+    /// Whether an entry denies this permission for any name.
+    #[must_use]
+    pub fn denies(&self, right: Right) -> bool {
+        self.with_policy(&|_| None, None, |policy| policy.any_denial(right).is_some())
+    }
+
     /// Evaluates the copy. `content_of` is [`Catalog::content_of`] of the broker that has the queues.
     pub(crate) fn with_policy<T>(
         &self,

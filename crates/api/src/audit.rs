@@ -20,7 +20,7 @@ pub struct Access {
     /// Its kind.
     pub kind: AccessKind,
     /// Words that go before the resource, such as `Purge`.
-    pub action: &'static str,
+    pub action: String,
     /// The resolved name: `queue://NAME`, `topic://NAME`, or `topic://NAME::SUBSCRIPTION`.
     pub resource: String,
 }

@@ -37,7 +37,13 @@ pub(crate) fn access_of(state: &State, request: &Request) -> Option<Access> {
         R::Resend { queue, to: Resend::Retry, .. } => {
             (Change, "Retry messages of", store(StoreKind::Queue, queue))
         }
-        R::Resend { queue, .. } => (Change, "Move messages from", store(StoreKind::Queue, queue)),
+        R::Resend { queue, to: Resend::Return, .. } => {
+            (Change, "Return messages of", store(StoreKind::Queue, queue))
+        }
+        R::Resend { queue, to: Resend::Forward(to), .. } => {
+            let action = format!("Move messages to {to} from");
+            return Some(Access { kind: Change, action, resource: store(StoreKind::Queue, queue) });
+        }
         R::CreateObject { channel, name, .. } => (Change, "Define", object(channel, name)),
         R::ChangeObject { channel, name, .. } => (Change, "Change", object(channel, name)),
         R::DeleteObject { channel, name, .. } => (Change, "Delete", object(channel, name)),
@@ -51,7 +57,7 @@ pub(crate) fn access_of(state: &State, request: &Request) -> Option<Access> {
         R::BrowseObject { channel, name, .. } => (Read, "Browse", object(channel, name)),
         _ => return None,
     };
-    Some(Access { kind, action, resource })
+    Some(Access { kind, action: action.to_owned(), resource })
 }
 
 fn of_console(state: &State, request: &ConsoleRequest) -> Option<Access> {
@@ -82,5 +88,5 @@ fn of_console(state: &State, request: &ConsoleRequest) -> Option<Access> {
         }
         _ => return None,
     };
-    Some(Access { kind, action, resource })
+    Some(Access { kind, action: action.to_owned(), resource })
 }

@@ -231,7 +231,7 @@ impl State {
             return Some(remote.person());
         }
         let groups = self.groups_of(user)?;
-        Some(Person { user: user_name(user), groups })
+        Some(Person { user: user_name(user).trim_end_matches(users::DELETED), groups })
             .filter(|person| !person.is_admin() && !user.starts_with(BRIDGE_CLIENT))
     }
 

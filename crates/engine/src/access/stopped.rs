@@ -1,5 +1,6 @@
 //! Definitions that a permission or a filter keeps from working, for alarms and for `upgrade check`.
 
+use super::Clearance;
 use crate::admin::StoppedView;
 use crate::engine::Engine;
 use crate::link::peer::filters::inherited_filters;
@@ -7,15 +8,26 @@ use crate::state::State;
 use postroad_model::login::user_name;
 use std::collections::BTreeMap;
 
-/// The subscriptions whose user may not fill their queue (AU-9).
+/// The subscriptions whose user may not fill their queue (AU-9), and those that have missed a publication because their user may
+/// receive none of their topics (AU-10).
 pub(crate) fn subscriptions(state: &State) -> impl Iterator<Item = StoppedView> {
     state.objects.values().filter(|_| state.knows_users()).filter_map(|object| {
-        let topics = object.settings.topics.as_ref().filter(|topics| !state.may_fill(topics))?;
-        let (user, queue) = (user_name(&topics.user), &topics.to);
+        let topics = object.settings.topics.as_ref()?;
+        let (user, filter, queue) = (user_name(&topics.user), &topics.filter, &topics.to);
+        let cleared = state.readers.get(object.reader).and_then(|reader| reader.cleared);
+        let (name, lacks) = if !state.may_fill(topics) {
+            (queue, format!("'send' for the queue '{queue}', which gets no publications"))
+        } else if matches!(cleared, Some((_, Clearance::None)))
+            && state.clearance(&topics.user, filter) == Clearance::None
+        {
+            (&object.name, format!("'receive' for '{filter}', so the subscription gets no publications"))
+        } else {
+            return None;
+        };
         Some(StoppedView {
             noun: "subscription".to_owned(),
-            name: format!("{}::{queue}", topics.filter),
-            reason: format!("the user '{user}' lacks the permission 'send' for the queue '{queue}', which gets no publications"),
+            name: format!("{filter}::{name}"),
+            reason: format!("the user '{user}' lacks the permission {lacks}"),
         })
     })
 }

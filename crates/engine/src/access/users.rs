@@ -9,18 +9,21 @@ use postroad_model::definition::Noun;
 use postroad_model::login::user_name;
 use std::collections::BTreeMap;
 
+/// The end of a deleted user's name in its sessions and subscriptions. No user can have such a name.
+pub(super) const DELETED: &str = "|deleted";
+
 /// Entries that a warning names.
 const NAMED: usize = 10;
 
 impl Broker {
-    /// Gives the sessions and subscriptions of a deleted user a name that no user can have. Their backlogs stay for an operator.
+    /// Marks the sessions and subscriptions of a deleted user, so that no new user owns them. The entries for the name still apply.
     pub(crate) fn disown(&mut self, user: &str) {
         let state = &self.storage.state;
         // The configuration file may have a user of this name.
         if !state.was_deleted(user) {
             return;
         }
-        let former = format!("{user}|deleted");
+        let former = format!("{user}{DELETED}");
         // A network subscription belongs to the users of this name at all brokers.
         let own = state.objects.values().filter(|object| {
             object.settings.topics.as_ref().is_some_and(|it| user_name(&it.user) == user)

@@ -9,6 +9,7 @@ use crate::startup::drift;
 use axum::Json;
 use postroad_api::{Change, ConfigDiff, Difference, Reload, Written, ask};
 use postroad_config::Config;
+use postroad_model::definition::Right;
 use postroad_model::refusal::Code;
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -111,8 +112,12 @@ async fn plan(app: &App, discard: bool) -> ApiResult<Reload> {
 
 /// All definitions and settings as the text of a file, without secrets.
 pub(super) async fn export(app: App, _: NoParams) -> ApiResult<Json<Value>> {
-    if !app.admin.visible.is_all() {
-        let text = "an export names every destination, so it needs the permission 'view' for all of them";
+    let grants = match app.admin.principal() {
+        Some(principal) => app.admin.ask(ask::grants(principal.to_owned())).await?,
+        None => None,
+    };
+    if grants.is_some_and(|grants| grants.denies(Right::View)) {
+        let text = "an export names every destination, so no entry may deny you the permission 'view'";
         return Err(ApiError::coded(Code::NotAuthorized, "configuration", text));
     }
     let (things, defaults) = drift::running(&app.admin.unrestricted()).await?;

@@ -19,6 +19,7 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
@@ -121,8 +122,8 @@ pub(super) async fn activity(
 /// The time after which the facts that were fetched for one user are dropped.
 const KEPT_FOR_USER: Duration = Duration::from_secs(600);
 
-/// The facts about the network by user. `None` stands for all administrators.
-pub(crate) type Networks = BTreeMap<Option<String>, Network>;
+/// The facts about the network by user, with the time of their last use. `None` stands for all administrators.
+pub(crate) type Networks = BTreeMap<Option<String>, (Arc<tokio::sync::Mutex<Network>>, Instant)>;
 
 /// Facts about the network, and when they were asked for last.
 #[derive(Debug, Default)]
@@ -155,10 +156,14 @@ pub(super) async fn network(app: App, _: NoParams) -> ApiResult<Json<NetworkOver
         limited = None;
     }
     let asking = if limited.is_some() { app.clone() } else { app.unrestricted() };
-    let mut networks = app.info.network.lock().await;
-    networks
-        .retain(|user, it| user.is_none() || it.asked.is_some_and(|asked| asked.elapsed() < KEPT_FOR_USER));
-    let network = networks.entry(limited).or_default();
+    let network = {
+        let mut all = app.info.network.lock().await;
+        all.retain(|user, (_, used)| user.is_none() || used.elapsed() < KEPT_FOR_USER);
+        let (network, used) = all.entry(limited).or_insert_with(|| (Arc::default(), Instant::now()));
+        *used = Instant::now();
+        Arc::clone(network)
+    };
+    let mut network = network.lock().await;
     if network.asked.is_none_or(|asked| asked.elapsed() >= PERIOD / 2) {
         network.refresh(&asking).await?;
     }

@@ -141,8 +141,7 @@ pub(super) fn table(app: &App) -> Vec<Route> {
 
 fn of_other_brokers() -> Vec<Route> {
     let further = "/at/{broker}/{*path}";
-    let mut routes =
-        vec![look(further, "The same, asked of another broker of the network", get(remote::ask))];
+    let mut routes = vec![look(further, "Read {path} at broker {broker}", get(remote::ask))];
     for (method, handler) in [
         ("POST", post(remote::ask)),
         ("PUT", put(remote::ask)),
@@ -247,7 +246,7 @@ fn of_files() -> Vec<Route> {
         .in_turns(),
         change("POST", "/backups", "Begin a backup", post(backups::begin)),
         // The body holds messages.
-        look("/backups/{id}/segments/{number}", "A piece of a backup, from ?from= on", get(backups::read))
+        look("/backups/{id}/segments/{number}", "Read segment {number} of backup {id}", get(backups::read))
             .needs(Right::Manage),
         look("/backups/{id}/segments/{number}/digest", "The SHA-256 of a segment", get(backups::digest))
             .needs(Right::Manage),

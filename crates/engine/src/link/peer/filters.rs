@@ -73,9 +73,13 @@ pub(crate) fn share_filters(storage: &mut Storage, peer: &str) {
         let binding = || links.iter().filter(|other| other.binds(own)).map(|other| other.settings);
         let excluded: BTreeSet<_> = binding().flat_map(|other| &other.exclude).collect();
         let mut included = BTreeSet::new();
-        if state.compatibility.has(Behaviour::PeerInclude) && binding().all(|other| !other.include.is_empty())
+        // A broker that only claims the peer's name must not widen what the peer gets.
+        let is_verified = |other: &&Defined<'_>| other.link.leads_to(peer) && other.binds(own);
+        let verified = || links.iter().filter(is_verified).map(|other| other.settings);
+        if state.compatibility.has(Behaviour::PeerInclude)
+            && verified().all(|other| !other.include.is_empty())
         {
-            included.extend(binding().flat_map(|other| other.include.iter().chain(&other.r#static)));
+            included.extend(verified().flat_map(|other| other.include.iter().chain(&other.r#static)));
         }
         let mut settings = own.settings.clone();
         if excluded.len() + included.len() > MAX_PATTERNS {
