@@ -60,5 +60,6 @@ pub use view::{
     Stuck, property_bytes,
 };
 pub use written::{
-    Change, Changed, Comparison, Difference, Exported, OWN, Refused, Reload, Thing, Written, changed, settled,
+    Change, Changed, Comparison, Difference, Exported, OWN, Refused, Reload, Thing, Undo, Written, changed,
+    settled,
 };

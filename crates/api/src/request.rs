@@ -501,8 +501,7 @@ pub enum Request {
     SetCompanySources(BTreeMap<String, Vec<String>>),
     /// The disk has no more free space than is kept for administrators, or has more again.
     DiskLow(bool),
-    /// The broker's settings in the configuration. What can change in a running broker changes
-    /// ([`BrokerSettings::follow`]).
+    /// Replaces the broker's settings, apart from its defaults. Those that need a restart must have the values in force.
     SetBroker(Box<BrokerSettings>),
     /// The configuration file is being applied, piece by piece, or that is over. Meanwhile the broker deletes nothing by its rules.
     Applying(bool),

@@ -280,16 +280,16 @@ pub struct MemberView {
     pub differs: bool,
     /// The machine of a second process that calls in its name.
     pub twin: Option<std::net::IpAddr>,
-    /// Known of the leader only.
+    /// The findings of the leader.
     #[serde(flatten)]
     pub concerns: Concerns,
 }
 
-/// The leader's findings about itself.
+/// The leader's findings about a member.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Concerns {
-    /// The first damage on its disk.
+    /// The first damage on its disk. Known of the leader only.
     pub damage: Option<String>,
     /// The settings in which its file differs from the cluster's.
     pub file_differs: Option<Vec<String>>,

@@ -851,6 +851,12 @@ pub struct StatusView {
     pub broker_id: String,
     /// The value of `[broker] compatibility` in effect, such as `0.3`.
     pub compatibility: String,
+    /// The record level of its data.
+    pub record_level: u8,
+    /// The oldest release that can open its data, such as `0.4`.
+    pub oldest_release: String,
+    /// Fewer members vote than `[cluster] min_voters` requires, so messages are refused.
+    pub lacks_voters: bool,
     /// Connections.
     pub connections: usize,
     /// Channels defined.

@@ -22,6 +22,20 @@ pub struct Written {
     pub name: String,
     /// The settings in the file, as they are held. A setting that is missing has its default.
     pub settings: Members,
+    /// The run-time changes that this definition undoes.
+    pub undo: Undo,
+}
+
+/// The run-time changes that are undone when the file is applied.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Undo {
+    /// None: for each setting, the latest change wins.
+    #[default]
+    Nothing,
+    /// Those that `changes = "refuse"` forbids. A paused join or a stopped link stays so unless the file sets `enabled`.
+    Forbidden,
+    /// All of them.
+    Everything,
 }
 
 impl Written {
@@ -29,7 +43,7 @@ impl Written {
     pub fn new<S: Settings>(name: impl Into<String>, settings: &S) -> Self {
         let (mut held, defaults) = (fields::held(settings), fields::held(&S::default()));
         held.retain(|name, value| defaults.get(name) != Some(value));
-        Self { noun: S::NOUN, name: name.into(), settings: held }
+        Self { noun: S::NOUN, name: name.into(), settings: held, undo: Undo::Nothing }
     }
 }
 

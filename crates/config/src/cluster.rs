@@ -15,6 +15,8 @@ pub struct ClusterSettings {
     pub priority: u8,
     /// The first member in `join` founds the cluster if all others in that list wait with empty data folders.
     pub bootstrap: bool,
+    /// While fewer members vote, messages are refused.
+    pub min_voters: u8,
     /// The data centre of this member.
     pub site: Option<String>,
     /// Bytes of the journal that a member with a `site` keeps for a standby that lags.
@@ -32,6 +34,7 @@ impl Default for ClusterSettings {
             advertise: None,
             priority: 0,
             bootstrap: false,
+            min_voters: 1,
             site: None,
             catch_up_size: 4 << 30,
             replication: ReplicationMode::default(),

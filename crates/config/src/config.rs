@@ -577,7 +577,7 @@ impl User {
 pub enum Password {
     /// In the configuration file.
     Plain(String),
-    /// In an environment variable.
+    /// In an environment variable; a line end after it does not belong to it.
     Environment(String),
     /// In a file; a line end after it does not belong to it.
     File(PathBuf),
@@ -610,7 +610,7 @@ impl Password {
         let text = match self {
             Self::Plain(text) => text.clone(),
             Self::Hash(_) => return Err(std::io::Error::other("only the hash of the password is known")),
-            Self::Environment(variable) => std::env::var(variable).map_err(|error| {
+            Self::Environment(variable) => postroad_text::secret_variable(variable).map_err(|error| {
                 std::io::Error::new(std::io::ErrorKind::NotFound, format!("{variable}: {error}"))
             })?,
             Self::File(path) => postroad_text::file(path)

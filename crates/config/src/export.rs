@@ -15,26 +15,11 @@ use toml_edit::{ArrayOfTables, DocumentMut, Item, Table};
 pub const SECRET_PREFIX: &str = "POSTROAD_SECRET_";
 
 /// Keys that hold a secret, each with the key that names an environment variable instead.
-const SECRETS: [(&str, &str); 4] = [
+pub(crate) const SECRETS: [(&str, &str); 4] = [
     ("password", "password_env"),
     ("password_hash", "password_env"),
     ("bind_password", "bind_password_env"),
     ("client_secret", "client_secret_env"),
-];
-
-/// Tables that a reload applies as a whole.
-const LIVE_TABLES: [&str; 9] =
-    ["auto_create", "dlq_rule", "interest", "ldap", "oauth", "tls", "user", "user_limits", "zone"];
-
-/// Keys of other tables that a reload applies.
-const LIVE_KEYS: [(&str, &str); 7] = [
-    ("broker", "arrival_rename"),
-    ("broker", "default_xmitq"),
-    ("broker", "max_hops"),
-    ("broker", "max_transit_queues"),
-    ("broker", "routing"),
-    ("limits", "max_stored"),
-    ("log", "level"),
 ];
 
 /// The tables of a file that are no definitions, with an environment variable in place of each secret.
@@ -74,16 +59,20 @@ fn variable_part(name: &str) -> String {
 }
 
 /// The tables in force: those of the start, with the live settings of the latest reload.
-fn in_force(started: &Config, reloaded: &Config) -> Members {
+pub(crate) fn in_force(started: &Config, reloaded: &Config) -> Members {
     let mut tables = started.tables.clone();
-    for title in LIVE_TABLES {
-        tables.remove(title);
-        tables.extend(reloaded.tables.get(title).map(|table| (title.to_owned(), table.clone())));
-    }
-    for (title, key) in LIVE_KEYS {
-        let value = reloaded.tables.get(title).and_then(|table| table.get(key));
-        if value.is_some() || tables.contains_key(title) {
-            tables.entry(title).or_insert_with(|| json!({}))[key] = value.cloned().unwrap_or_default();
+    for section in crate::reference::declared() {
+        let (title, new) = (section.name(), reloaded.tables.get(section.name()));
+        if section.is_live {
+            tables.remove(title);
+            tables.extend(new.map(|table| (title.to_owned(), table.clone())));
+            continue;
+        }
+        for key in section.settings.iter().filter(|it| !it.needs_restart).map(|it| &it.field.name) {
+            let value = new.and_then(|table| table.get(key));
+            if value.is_some() || tables.contains_key(title) {
+                tables.entry(title).or_insert_with(|| json!({}))[key] = value.cloned().unwrap_or_default();
+            }
         }
     }
     if started.is_bare() {
@@ -219,7 +208,7 @@ pub fn export(started: &Config, reloaded: &Config, defaults: &Defaults, definiti
     }
     document["defaults"] = Item::Table(of_defaults);
     let folder = reloaded.file.as_deref().and_then(Path::parent).unwrap_or(Path::new(""));
-    for Written { noun, name, settings } in definitions {
+    for Written { noun, name, settings, .. } in definitions {
         let mut settings = settings.clone();
         settings.iter_mut().for_each(|(key, value)| unanchor(key, value, folder));
         let object = name.split_once("::").filter(|_| *noun == Noun::NamedObject);

@@ -26,13 +26,15 @@ pub(crate) struct Files {
     faults: Vec<(Code, Span, String)>,
     /// False for a text that is no file, and so can't include others.
     is_on_disk: bool,
+    /// The main file has `expand_env = true`.
+    expands: bool,
 }
 
 impl Files {
     /// A text alone.
     pub(crate) fn of_text(name: &str, text: &str) -> Self {
         let parts = vec![(name.to_owned(), 0..text.len())];
-        Self { text: text.to_owned(), parts, faults: Vec::new(), is_on_disk: false }
+        Self { text: text.to_owned(), parts, faults: Vec::new(), is_on_disk: false, expands: false }
     }
 
     /// The text of the file at `path`, and the files that it includes.
@@ -111,6 +113,10 @@ impl Files {
             return Vec::new();
         }
         let (root, _) = DeTable::parse_recoverable(text);
+        if bytes.start == 0 {
+            self.expands =
+                root.get_ref().get(variables::KEY).and_then(|it| it.get_ref().as_bool()) == Some(true);
+        }
         let Some(written) = root.get_ref().get(KEY) else { return Vec::new() };
         let items =
             written.get_ref().as_array().map_or(std::slice::from_ref(written), |items| items.as_ref());
@@ -118,6 +124,16 @@ impl Files {
         for item in items {
             let at = moved(item.span(), bytes.start).into();
             match item.get_ref().as_str() {
+                Some(name) if self.expands => match variables::expanded(name, |name| std::env::var(name)) {
+                    Ok(name) => names.push((name, at)),
+                    Err(why) => self.faults.push((Code::BadValue, at, why)),
+                },
+                // With a wildcard, such a name would silently match no file.
+                Some(name) if name.contains(variables::OPEN) && name.contains('*') => {
+                    let why =
+                        format!("a variable in '{KEY}' needs {} = true in the main file", variables::KEY);
+                    self.faults.push((Code::BadValue, at, why));
+                }
                 Some(name) => names.push((name.to_owned(), at)),
                 None => self.faults.push((Code::BadValue, at, format!("'{KEY}' takes a list of file names"))),
             }

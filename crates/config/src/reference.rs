@@ -1,8 +1,7 @@
-//! The reference of the tables that configure the broker process, derived from the code that reads them.
+//! The declaration of the settings of the broker process. The reference, `config diff`, reloads and exports derive from it.
 //!
-//! Keys, types and ranges are those that the readers declare while they read a minimal file. Defaults are the values that they
-//! leave. A key needs a restart if [`Config::needs_restart`] says so after its value has changed. Only the descriptions are
-//! written by hand, in `reference.toml`.
+//! Keys, types and ranges are those that the readers declare while they read a minimal file, and defaults are the values that
+//! they leave. `reference.toml` adds each key's description, its place in the configuration, and whether a reload applies it.
 
 use crate::config::Config;
 use crate::diagnostic::Sink;
@@ -10,15 +9,16 @@ use crate::includes::Files;
 use crate::read;
 use crate::source::Span;
 use crate::table::{Table, members};
-use postroad_model::fields::{Field, Kind, Members, held};
+use postroad_model::fields::{Field, Kind, Members};
 use postroad_model::refusal::Code;
 use postroad_model::settings::Limit;
 use serde_json::{Value, json};
 use std::cell::RefCell;
+use std::sync::LazyLock;
 use toml::de::DeTable;
 
 /// Each table with the keys that it requires, in the order of the reference.
-const TABLES: [(&str, &[(&str, &str)]); 21] = [
+pub(crate) const TABLES: [(&str, &[(&str, &str)]); 21] = [
     ("[broker]", &[]),
     ("[[listener]]", &[("protocol", "amqp")]),
     ("[tls]", &[]),
@@ -61,6 +61,22 @@ pub struct Section {
     pub about: String,
     /// Its keys, in the order of their names.
     pub settings: Vec<Setting>,
+    /// Whether a reload applies all of it.
+    pub(crate) is_live: bool,
+    /// Its place in [`Config::values`].
+    pub(crate) pointer: String,
+}
+
+impl Section {
+    /// Its header without brackets.
+    pub(crate) fn name(&self) -> &'static str {
+        self.header.trim_matches(['[', ']'])
+    }
+
+    /// Whether a file may have several such tables.
+    pub(crate) fn is_list(&self) -> bool {
+        self.header.starts_with("[[")
+    }
 }
 
 /// A key of a table.
@@ -72,6 +88,16 @@ pub struct Setting {
     pub computed_default: Option<String>,
     /// Whether a reload leaves the former value in force.
     pub needs_restart: bool,
+    /// Its place in [`Config::values`]; for a list, in the first table.
+    pub(crate) pointer: String,
+    /// The name under which a restart is reported, if not the table's header.
+    pub(crate) part: Option<String>,
+}
+
+/// [`sections`], read once.
+pub(crate) fn declared() -> &'static [Section] {
+    static SECTIONS: LazyLock<Vec<Section>> = LazyLock::new(sections);
+    &SECTIONS
 }
 
 /// All tables that are not definitions of queues, links and the like.
@@ -88,25 +114,26 @@ pub fn sections() -> Vec<Section> {
         let required: Members =
             required.iter().map(|(key, value)| ((*key).to_owned(), json!(value))).collect();
         let (config, declared) = read_table(header, &required);
-        let defaults = defaults(title, &config);
+        let values = config.values();
         let mut keys: Vec<Declared> = declared.into_iter().rev().filter(|key| key.table == title).collect();
         keys.sort_by_key(|declared| declared.key);
         keys.dedup_by_key(|declared| declared.key);
-        let setting = |declared: Declared| {
-            let mut setting = describe(&declared, &texts[declared.key], &defaults);
-            let mut changed = required.clone();
-            changed.insert(declared.key.to_owned(), other_value(&setting.field));
-            setting.needs_restart = !config.needs_restart(&read_table(header, &changed).0).is_empty();
-            setting
+        let about = &texts["about"];
+        let mut section = Section {
+            header,
+            about: about["help"].as_str().unwrap_or_default().to_owned(),
+            settings: Vec::new(),
+            is_live: about["live"] == true,
+            pointer: about["place"].as_str().unwrap_or_default().to_owned(),
         };
-        let about = texts["about"].as_str().unwrap_or_default().to_owned();
-        Section { header, about, settings: keys.into_iter().map(setting).collect() }
+        section.settings = keys.iter().map(|key| describe(&section, key, &texts[key.key], &values)).collect();
+        section
     };
     TABLES.into_iter().map(section).collect()
 }
 
 /// Reads a file with one table. Faults do not matter here: the readers go on after them.
-fn read_table(header: &str, values: &Members) -> (Config, Vec<Declared>) {
+pub(crate) fn read_table(header: &str, values: &Members) -> (Config, Vec<Declared>) {
     let lines: Vec<String> = values.iter().map(|(key, value)| format!("{key} = {value}")).collect();
     let text = format!("{header}\n{}\n", lines.join("\n"));
     let files = Files::of_text("reference", &text);
@@ -117,71 +144,33 @@ fn read_table(header: &str, values: &Members) -> (Config, Vec<Declared>) {
     (draft.into_config(), sink.declared.as_ref().map(RefCell::take).unwrap_or_default())
 }
 
-/// The values that the reader of a table has left, by the names of the fields that hold them.
-fn defaults(title: &str, config: &Config) -> Members {
-    let broker = &config.broker;
-    let parts = match title {
-        "[broker]" => {
-            vec![
-                held(broker),
-                held(&config.dead_letters),
-                held(&config.tools),
-                held(&json!({ "data_dir": config.data_dir })),
-            ]
-        }
-        "[[listener]]" => vec![held(&config.listeners.first())],
-        "[security]" => vec![held(&config.security)],
-        "[ldap]" => vec![held(&config.ldap.as_ref().map(|ldap| &ldap.settings))],
-        "[oauth]" => vec![held(&config.oauth.as_ref().map(|oauth| &oauth.settings))],
-        "[limits]" | "[mqtt]" => vec![held(broker), held(&config.limits)],
-        "[[user_limits]]" => {
-            vec![
-                Limit::ALL
-                    .into_iter()
-                    .map(|limit| (limit.key().to_owned(), json!(limit.default_value())))
-                    .collect(),
-            ]
-        }
-        "[storage]" => vec![held(&config.storage)],
-        "[cluster]" => vec![held(&config.cluster)],
-        "[log]" => vec![held(&config.log)],
-        "[traces]" => vec![held(&config.traces)],
-        "[auto_create]" | "[interest]" => vec![held(broker)],
-        "[[dlq_rule]]" => vec![held(&broker.dead_letter_rules.first())],
-        "[[virtual_topic]]" => vec![held(&broker.virtual_topics.first())],
-        INTEREST_RULES => vec![held(&broker.interest_rules.first())],
-        _ => Vec::new(),
+/// `texts` is the key's entry in `reference.toml`, and `values` are those of a file that leaves the key out.
+fn describe(section: &Section, declared: &Declared, texts: &Value, values: &Value) -> Setting {
+    let place = texts["place"].as_str().unwrap_or(declared.key);
+    let first = if section.is_list() { "/0" } else { "" };
+    let pointer =
+        if place.starts_with('/') { place.to_owned() } else { format!("{}{first}/{place}", section.pointer) };
+    let quota = Limit::ALL.into_iter().find(|it| section.name() == "user_limits" && it.key() == declared.key);
+    let default = match values.pointer(&pointer) {
+        // A quota that is not written has no value.
+        _ if quota.is_some() => json!(quota.map(Limit::default_value)),
+        Some(value) if texts["required"] != true => value.clone(),
+        _ if declared.kind == Kind::Boolean => json!(false),
+        _ => Value::Null,
     };
-    parts.into_iter().flatten().collect()
-}
-
-/// `texts` is the description alone, or a table with `help` and any of `field`, `default` and `required`.
-fn describe(declared: &Declared, texts: &Value, defaults: &Members) -> Setting {
-    let holder = texts["field"].as_str().unwrap_or(declared.key);
-    let absent = if declared.kind == Kind::Boolean { json!(false) } else { Value::Null };
     let field = Field {
         name: declared.key.to_owned(),
         help: texts.as_str().or(texts["help"].as_str()).unwrap_or_default().to_owned(),
         kind: declared.kind.clone(),
-        default: defaults.get(holder).cloned().unwrap_or(absent),
+        default,
         blank: None,
         required: texts["required"] == true,
         once: false,
         code: Code::BadValue,
     };
-    Setting { field, computed_default: texts["default"].as_str().map(str::to_owned), needs_restart: false }
-}
-
-/// A value that differs from the default. The text is valid as a name, a path, a host and a network.
-fn other_value(field: &Field) -> Value {
-    match &field.kind {
-        Kind::Boolean => json!(field.default != true),
-        Kind::Word(words) => json!(words.iter().map(|word| &word.word).find(|word| field.default != **word)),
-        Kind::Whole(_) => json!(7),
-        Kind::Duration { .. } => json!("7m"),
-        Kind::Size(_) => json!("7MiB"),
-        _ => json!("10.0.0.7"),
-    }
+    let text = |key: &str| texts[key].as_str().map(str::to_owned);
+    let needs_restart = !section.is_live && texts["live"] != true;
+    Setting { field, computed_default: text("default"), needs_restart, pointer, part: text("part") }
 }
 
 #[cfg(test)]
@@ -196,7 +185,7 @@ mod tests {
     #[test]
     fn every_key_has_a_description_and_every_description_a_key() {
         let descriptions = members(DeTable::parse(include_str!("reference.toml")).unwrap().get_ref());
-        for Section { header, about, settings } in sections() {
+        for Section { header, about, settings, .. } in sections() {
             assert!(!about.is_empty(), "{header}");
             let texts = descriptions[header.trim_matches(['[', ']'])].as_object().unwrap();
             let mut described: Vec<&String> = texts.keys().filter(|key| *key != "about").collect();

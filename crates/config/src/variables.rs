@@ -1,6 +1,7 @@
 //! `expand_env`: replaces `${NAME}` in the strings of a configuration with environment variables.
 
 use crate::diagnostic::Sink;
+use crate::export::SECRETS;
 use crate::value::quote;
 use postroad_model::fields::Members;
 use postroad_model::refusal::Code;
@@ -72,7 +73,14 @@ pub(crate) fn is_enabled(root: &mut DeTable<'_>, sink: &Sink<'_>) -> bool {
 
 /// Expands all strings of a table. The value of a variable is neither parsed as TOML nor expanded again.
 pub(crate) fn expand(table: &mut DeTable<'_>, sink: &Sink<'_>) {
-    table.iter_mut().for_each(|(_, value)| expand_value(value, sink));
+    for (key, value) in table.iter_mut() {
+        let has_reference = value.get_ref().as_str().is_some_and(|text| text.contains(OPEN));
+        let is_secret = has_reference && SECRETS.iter().any(|(secret, _)| secret == key.get_ref());
+        expand_value(value, sink);
+        if is_secret && let DeValue::String(text) = value.get_mut() {
+            *text = postroad_text::secret(text).to_owned().into();
+        }
+    }
 }
 
 fn expand_value(written: &mut Spanned<DeValue<'_>>, sink: &Sink<'_>) {
@@ -93,7 +101,10 @@ fn expand_value(written: &mut Spanned<DeValue<'_>>, sink: &Sink<'_>) {
 }
 
 /// A text with its references replaced. Errors quote only the names of variables, because the text may be a password.
-fn expanded(text: &str, variable: impl Fn(&str) -> Result<String, VarError>) -> Result<String, String> {
+pub(crate) fn expanded(
+    text: &str,
+    variable: impl Fn(&str) -> Result<String, VarError>,
+) -> Result<String, String> {
     let (mut done, mut rest) = (String::new(), text);
     while let Some((before, after)) = rest.split_once(OPEN) {
         done.push_str(before);

@@ -93,7 +93,8 @@ impl Plan {
         let named = Some(request.application.clone()).filter(|name| !name.is_empty());
         let application = named.or_else(|| variable("MQAPPLNAME")).or_else(program).unwrap_or_default();
         let login = request.credentials.clone().or_else(|| {
-            variable("POSTROAD_USER").map(|user| (user, variable("POSTROAD_PASSWORD").unwrap_or_default()))
+            let password = variable("POSTROAD_PASSWORD").unwrap_or_default();
+            variable("POSTROAD_USER").map(|user| (user, password.trim_end_matches(['\r', '\n']).to_owned()))
         });
         let mut targets = Vec::new();
         for channel in &channels {

@@ -42,6 +42,7 @@ pub use postroad_model::compatibility::Compatibility;
 pub use salvage::{SalvageError, salvage};
 
 use crate::cluster::retired::Note;
+use crate::handoff::admin::ReloadFlags;
 use crate::startup::broker::{bind_all, setup};
 use crate::startup::storage::Storage;
 use clock::Clock;
@@ -54,6 +55,9 @@ use std::path::PathBuf;
 use tokio::runtime::Runtime;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::mpsc;
+
+/// How long a leader waits before it tries again to apply the file of all members.
+const ROLLOUT_RETRY: std::time::Duration = std::time::Duration::from_secs(10);
 
 /// On which thread the engine runs (docs/adr says why the default is what it is).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -231,6 +235,7 @@ fn serve_configured(mut config: Config, options: &ServeOptions) -> Result<(), Se
     }
     crate::auth::secured::note(&config)?;
     crate::startup::compatibility::raise_preset(&mut config, &mut reading);
+    let mut founding_file = None;
     if !reading.is_member() {
         let note = Note::of(&config.data_dir, &reading);
         if !config.is_isolated {
@@ -238,8 +243,9 @@ fn serve_configured(mut config: Config, options: &ServeOptions) -> Result<(), Se
         }
         let served = serve_alone(&config, options, &runtime, &mut signals, (reading, clock));
         match served.inspect_err(|error| note.keep(error))? {
-            End::Stop => return Ok(()),
-            End::Found(address, common) => {
+            End::Stop | End::Restart => return Ok(()),
+            End::Found(address, common, file) => {
+                founding_file = Some(*file);
                 // The broker has stopped in order: what it has is where the cluster begins.
                 let reading = Storage::read(&config.data_dir, setup(&config, clock))?;
                 let id = *uuid::Uuid::new_v4().as_bytes();
@@ -250,7 +256,7 @@ fn serve_configured(mut config: Config, options: &ServeOptions) -> Result<(), Se
     }
     let bound = bound.map_or_else(|| bind_all(&config), Ok)?;
     let signals = &mut signals;
-    cluster::Node { config, options, runtime: &runtime, signals, bound, clock }.serve(reading)
+    cluster::Node { config, founding_file, options, runtime: &runtime, signals, bound, clock }.serve(reading)
 }
 
 /// Makes a broker of its own of the last member that a cluster has, in a new generation.
@@ -281,8 +287,10 @@ fn tell_ready() {
 enum End {
     /// Stop.
     Stop,
-    /// Become the first member of a cluster, which is reached at this URL and has these settings.
-    Found(String, String),
+    /// Become the first member of a cluster, which is reached at this URL and has these settings from this file.
+    Found(String, String, Box<Config>),
+    /// Stop leading, and go on as a member: the next leader starts with the cluster's new settings.
+    Restart,
 }
 
 /// Runs a broker of its own.
@@ -311,9 +319,8 @@ fn serve_alone(
                 end = watch(&mut broker, &mut reloads, options, signals) => return end,
                 Some(address) = founding.recv() => address,
             };
-            // The file may have been reloaded since the start.
-            match cluster::Common::founded(&broker.config()) {
-                Ok(common) => return Ok(End::Found(address, common.text())),
+            match broker.found_cluster() {
+                Ok(common) => return Ok(End::Found(address, common.text(), Box::new(broker.config()))),
                 Err(error) => {
                     tracing::error!(%error, "this broker can't become the first member of a cluster");
                 }
@@ -470,17 +477,26 @@ async fn watch(
     options: &ServeOptions,
     signals: &mut Signals,
 ) -> Result<End, ServeError> {
+    let mut next_rollout = tokio::time::Instant::now();
     loop {
-        let asked = tokio::select! {
+        let gate = broker.gate().cloned();
+        let agreed_file = async {
+            let Some(gate) = gate else { return std::future::pending().await };
+            tokio::time::sleep_until(next_rollout).await;
+            gate.agreed_file().await.clone()
+        };
+        let (asked, agreed) = tokio::select! {
             ended = broker.ended() => return ended.map(|()| End::Stop),
             _ = signals.terminate.recv() => return Ok(End::Stop),
             _ = signals.interrupt.recv() => return Ok(End::Stop),
-            _ = signals.hangup.recv() => None,
-            Some(call) = reloads.recv() => Some(call),
+            _ = signals.hangup.recv() => (None, None),
+            Some(call) = reloads.recv() => (Some(call), None),
+            file = agreed_file => (None, Some(file)),
         };
+        let flags = asked.as_ref().map(|_| broker.admin().take_reload_flags()).unwrap_or_default();
         // On a full disk its answers may never come, and the broker must still hear that it is to stop.
         let outcome = tokio::select! {
-            outcome = reload(broker, options) => outcome,
+            outcome = reload(broker, options, flags, agreed.as_ref()) => outcome,
             () = signals.stop() => return Ok(End::Stop),
         };
         match &outcome {
@@ -498,6 +514,12 @@ async fn watch(
                 tracing::error!(why, "the configuration can't be reloaded, and nothing changed");
             }
         }
+        if agreed.is_some() {
+            if outcome.as_ref().is_ok_and(|it| !it.needs_restart.is_empty()) {
+                return Ok(End::Restart);
+            }
+            next_rollout = tokio::time::Instant::now() + ROLLOUT_RETRY;
+        }
         if let Some(call) = asked {
             // The caller may have gone.
             let _ = call.send(outcome);
@@ -505,8 +527,14 @@ async fn watch(
     }
 }
 
-/// Reads the configuration again, as at the start, and applies it.
-async fn reload(broker: &Broker, options: &ServeOptions) -> Result<Reload, String> {
+/// Reads the configuration again, as at the start, and applies it. `agreed` is the file with which all members have started, if
+/// that is the reason.
+async fn reload(
+    broker: &Broker,
+    options: &ServeOptions,
+    flags: ReloadFlags,
+    agreed: Option<&cluster::Fingerprint>,
+) -> Result<Reload, String> {
     if options.config_file.is_none() {
         return Err("this broker runs without a configuration file".to_owned());
     }
@@ -517,5 +545,13 @@ async fn reload(broker: &Broker, options: &ServeOptions) -> Result<Reload, Strin
         error.to_string()
     })?;
     config.limits.max_connections = crate::startup::files::raise_limit(config.limits.max_connections);
-    broker.redefine(&config).await
+    if let Some(agreed) = agreed {
+        if broker.fingerprint(&config)? != *agreed {
+            return Err(
+                "the leader's file or secrets have changed since all members started with theirs".to_owned()
+            );
+        }
+        tracing::info!("all members have started with the same changed file: it is applied");
+    }
+    broker.redefine_with(&config, flags).await
 }

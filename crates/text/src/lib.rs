@@ -109,7 +109,21 @@ pub fn password(bytes: Vec<u8>) -> io::Result<String> {
     let text = String::from_utf8(encoding::unicode(bytes)?);
     let text =
         text.map_err(|_| invalid("it is neither UTF-8 nor UTF-16: save the file as UTF-8".to_owned()))?;
-    Ok(text.trim_end_matches(['\r', '\n']).to_owned())
+    Ok(secret(&text).to_owned())
+}
+
+/// A secret from a file or an environment variable. A line end after it is not part of it.
+#[must_use]
+pub fn secret(text: &str) -> &str {
+    text.trim_end_matches(['\r', '\n'])
+}
+
+/// The secret in an environment variable.
+///
+/// # Errors
+/// If the variable is not set, or is not UTF-8.
+pub fn secret_variable(name: &str) -> Result<String, std::env::VarError> {
+    std::env::var(name).map(|text| secret(&text).to_owned())
 }
 
 /// The part of a password from a file that its writer may not have meant.

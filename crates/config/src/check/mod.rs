@@ -15,9 +15,11 @@ use crate::diagnostic::Sink;
 use crate::load::Options;
 use crate::read::Draft;
 use postroad_model::address::{Address, Kind};
-use postroad_model::definition::PolicyTarget;
+use postroad_model::definition::{LinkSettings, Noun, PolicyTarget};
+use postroad_model::fields::merge_held;
 use postroad_model::inherit::Policies;
 use postroad_model::name::normalise_channel_name;
+use postroad_model::refusal::Code;
 use std::collections::BTreeSet;
 
 /// Checks a whole file.
@@ -29,6 +31,20 @@ pub(crate) fn draft(draft: &Draft, options: &Options, sink: &Sink<'_>) {
     reach::check(&edges, sink);
     security::check(draft, options.allow_open_remote, sink);
     resolution::check(draft, sink);
+    link_filters(draft, sink);
+}
+
+/// Warns about the patterns in a link's `exclude` that are probably misspelled.
+fn link_filters(draft: &Draft, sink: &Sink<'_>) {
+    for link in draft.others.iter().filter(|it| it.value.written.noun == Noun::Link) {
+        // The reader has reported settings that are not valid.
+        let Ok(settings) = merge_held(&LinkSettings::default(), link.value.written.settings.clone()) else {
+            continue;
+        };
+        for warning in settings.exclude_warnings() {
+            sink.warn(Code::BadValue, link.places.of("exclude"), warning, "");
+        }
+    }
 }
 
 /// A store that a name leads to.

@@ -12,6 +12,7 @@ pub(super) fn cluster(mut table: Table<'_>) -> ClusterSettings {
     let advertise = table.text("advertise");
     let priority = table.integer("priority", 0..=u8::MAX).unwrap_or(0);
     let bootstrap = table.boolean("bootstrap").unwrap_or(false);
+    let min_voters = table.integer("min_voters", 1..=u8::MAX).unwrap_or(1);
     let site = table.text("site");
     let catch_up_size = table.size("catch_up_size", 0..=1 << 50);
     let replication = table.word("replication").unwrap_or_default();
@@ -34,6 +35,7 @@ pub(super) fn cluster(mut table: Table<'_>) -> ClusterSettings {
         advertise: advertise.map(|text| text.value),
         priority,
         bootstrap,
+        min_voters,
         site: site.map(|text| text.value),
         catch_up_size: catch_up_size.unwrap_or(ClusterSettings::default().catch_up_size),
         replication,

@@ -121,7 +121,8 @@ fn defined<S: Settings>(name: String, said: Base<S>, places: Places, line: usize
     if S::NOUN.holds_messages() {
         written.insert(OWN.to_owned(), lines.keys().filter(|setting| places.has(setting)).cloned().collect());
     }
-    let written = Written { noun: S::NOUN, name: name.clone(), settings: written };
+    let written =
+        Written { noun: S::NOUN, name: name.clone(), settings: written, undo: postroad_api::Undo::Nothing };
     let definition = Definition { written, line, lines };
     Defined { value: Thing { name, settings, definition }, places }
 }

@@ -3,6 +3,7 @@
 mod cases;
 mod files;
 mod includes;
+mod process;
 mod values;
 
 use crate::{Code, Config, Options, Report, example, parse};

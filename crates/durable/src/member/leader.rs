@@ -33,12 +33,25 @@ impl<R> DurableEngine<R> {
         Ok(())
     }
 
-    /// Records a higher level as soon as all members read it.
+    /// Records a higher level if one is due, and all members read it.
     pub(crate) fn raise_level(&mut self) {
-        let group = self.group().filter(|group| group.level() > self.engine().level());
-        if let Some(level) = group.and_then(Group::common_level) {
-            self.engine.each(|engine| engine.raise_level(level));
+        if self.engine().level() >= crate::LEVEL {
+            return;
         }
+        // A member that does not answer may have been downgraded.
+        let readable = self.group().map(|group| group.common_level().unwrap_or(0));
+        self.engine.each(|engine| {
+            if let Some(readable) = readable {
+                engine.set_readable_level(readable);
+            }
+            engine.raise_level();
+        });
+    }
+
+    /// Refuses messages while fewer than `least` members vote. Call it again when the members change.
+    pub fn require_voters(&mut self, least: u8) {
+        let voters = self.group().map_or(1, |group| group.members().voters.len());
+        self.engine.each(|engine| engine.set_lacks_voters(voters < least.into()));
     }
 
     /// For a member of a cluster: to be called every [`TICK_MS`](postroad_cluster::TICK_MS).
@@ -53,6 +66,10 @@ impl<R> DurableEngine<R> {
 
     /// As [`Group::set_sites`].
     pub fn set_sites(&mut self, sites: Sites) {
+        // A forced switch can't raise the level any more.
+        if !sites.of.is_empty() && self.engine().level() < SITES_LEVEL {
+            self.engine.each(|engine| engine.want_level(SITES_LEVEL));
+        }
         if let Some(replica) = &mut self.replica {
             replica.group.set_sites(sites);
         }

@@ -15,11 +15,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
 /// The prefix of users who log in with a token.
-const TOKEN_USER: &str = "oauth:";
+pub(crate) const TOKEN_USER: &str = "oauth:";
 /// The prefix of the users of a directory. Their names are in lower case.
 pub(super) const DIRECTORY_USER: &str = "ldap:";
 /// Cluster members below this level would take a token's principal for another user.
-const PRINCIPAL_LEVEL: u8 = 3;
+pub(crate) const PRINCIPAL_LEVEL: u8 = 3;
 const DAY_MS: u64 = 24 * 3_600_000;
 /// A user who has nothing at this broker is forgotten so long after its last login. No login of the console lasts that long.
 const KEPT_MS: u64 = 7 * DAY_MS;

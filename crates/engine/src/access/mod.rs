@@ -6,7 +6,7 @@
 mod border;
 mod catalog;
 pub(crate) mod commands;
-mod company;
+pub(crate) mod company;
 pub(crate) mod limits;
 mod neighbours;
 pub(crate) mod redaction;

@@ -136,6 +136,7 @@ impl State {
             Definition::Authority(entry) if entry.topic.ends_with(".>") => "rights for topics with dots",
             _ => return Ok(()),
         };
+        self.require_level(3);
         let text = format!("a member of this cluster does not know {unknown}: upgrade all members first");
         Err(Refusal::new(Code::NotSupported, name, text))
     }

@@ -42,7 +42,7 @@ pub(super) fn define(
         .try_for_each(|rule| broker.storage.state.storable_selector(rule.selector.as_deref()).map(drop))?;
     let before = configure::plain::<BridgeSettings>(&broker.storage.state, name).cloned();
     let (outlets, is_same) = (settings.outlets(), before.as_ref() == Some(&settings));
-    if settings.needs_level_3() && broker.storage.state.level < 3 {
+    if settings.needs_level_3() && !broker.storage.state.require_level(3) {
         let text = "a member of this cluster does not know the settings rate, alpn, virtual_host and server_name: upgrade all members first";
         return Err(Refusal::new(Code::NotSupported, name, text));
     }

@@ -1,7 +1,7 @@
 //! Definitions of the configuration file, and where the broker runs differently ([`postroad_api::Written`] gives the
 //! rule).
 
-use crate::admin::{Change, OWN, Response, Written, changed, settled};
+use crate::admin::{Change, OWN, Response, Undo, Written, changed, settled};
 use crate::broker::Broker;
 use crate::channel::named_object::Object;
 use crate::engine::Engine;
@@ -33,6 +33,10 @@ pub(super) struct Words {
     now: Members,
     /// `now` as it is recorded.
     text: String,
+    /// Present if the file overrules run-time changes. It lists the settings that keep theirs nevertheless.
+    kept: Option<Vec<&'static str>>,
+    /// Run-time changes are undone.
+    pub(super) is_undoing: bool,
 }
 
 fn first_refusal<S: Settings>(name: &str, faults: &[Fault]) -> Refusal {
@@ -45,24 +49,55 @@ fn is_own(words: &Members, setting: &str) -> Option<bool> {
     Some(words.get(OWN)?.as_array()?.iter().any(|key| key == setting))
 }
 
+/// The settings in which a definition may differ from a file that overrules run-time changes.
+fn kept_settings(state: &State, written: &Written) -> Vec<&'static str> {
+    let mut kept = Vec::new();
+    if written.undo == Undo::Forbidden && !written.settings.contains_key("enabled") {
+        kept.push("enabled");
+    }
+    // A stream sets these for the queue and the topic object of its name.
+    if written.noun != Noun::Stream && said(state, Noun::Stream, &written.name).is_some() {
+        kept.extend(["stream", "topic_string"]);
+    }
+    kept
+}
+
 impl Words {
-    /// The words about a thing, unless they are those of the last reading.
+    /// The words about a thing, unless they are those of the last reading and undo nothing.
     pub(super) fn if_new(state: &State, written: &Written) -> Option<Self> {
         let mut recorded = written.settings.clone();
         if state.level < POLICY_LEVEL {
             recorded.remove(OWN);
         }
         let (before, text) = (said(state, written.noun, &written.name), Value::Object(recorded).to_string());
-        (before != Some(&text)).then(|| Self {
+        let kept = (written.undo != Undo::Nothing).then(|| kept_settings(state, written));
+        let is_undoing = kept.as_ref().is_some_and(|kept| {
+            let differences = compare::differences_of(state, written.noun, &written.name);
+            differences.iter().any(|it| it.setting.as_deref().is_none_or(|setting| !kept.contains(&setting)))
+        });
+        (before != Some(&text) || is_undoing).then(|| Self {
             before: before.map(|text| members(text)),
             now: written.settings.clone(),
             text,
+            kept,
+            is_undoing,
         })
     }
 
     /// The words about a thing, as a new broker would read them.
     pub(super) fn first(written: &Written) -> Self {
-        Self { before: None, now: written.settings.clone(), text: String::new() }
+        Self {
+            before: None,
+            now: written.settings.clone(),
+            text: String::new(),
+            kept: None,
+            is_undoing: false,
+        }
+    }
+
+    /// Whether a setting gets the file's value even if that is not new.
+    fn overrules(&self, setting: &str) -> bool {
+        self.kept.as_ref().is_some_and(|kept| !kept.contains(&setting))
     }
 
     /// Records that they were applied.
@@ -76,8 +111,13 @@ impl Words {
         name: &str,
         running: Option<&S>,
     ) -> Result<(S, Vec<Change>), Refusal> {
-        let settings = settled(running, self.before.as_ref(), &self.now)
-            .map_err(|faults| first_refusal::<S>(name, &faults))?;
+        let mut before = self.before.clone().unwrap_or_default();
+        if let Some(running) = running.filter(|_| self.kept.is_some()) {
+            before.retain(|setting, _| !self.overrules(setting));
+            before.extend(held(running).into_iter().filter(|(setting, _)| self.overrules(setting)));
+        }
+        let settings =
+            settled(running, Some(&before), &self.now).map_err(|faults| first_refusal::<S>(name, &faults))?;
         let changes = running.map_or_else(Vec::new, |running| changed(running, &settings));
         Ok((settings, changes))
     }
@@ -101,6 +141,7 @@ impl Words {
             let has_new_value = self.now.get(setting) != before.and_then(|before| before.get(setting));
             // A new default is no word about this destination. Earlier releases did not record which values were defaults.
             let is_new = match before.and_then(|before| is_own(before, setting)) {
+                _ if self.overrules(setting) => true,
                 Some(was_own) => own != was_own || (own && has_new_value),
                 None => has_new_value || (own && before.is_none()),
             };
@@ -321,7 +362,12 @@ pub(super) fn list_differences(state: &State, after: Option<(Noun, String)>) -> 
 
 /// A definition as the file had it when it was last read.
 pub(super) fn last_read(state: &State, noun: Noun, name: &str) -> Option<Written> {
-    said(state, noun, name).map(|text| Written { noun, name: name.to_owned(), settings: members(text) })
+    said(state, noun, name).map(|text| Written {
+        noun,
+        name: name.to_owned(),
+        settings: members(text),
+        undo: Undo::Nothing,
+    })
 }
 
 pub(super) fn queue_settings<'a>(state: &'a State, name: &str) -> Option<&'a QueueSettings> {

@@ -62,6 +62,7 @@ fn of_store(proposed: Resolver<'_>, file: Option<&Declared>, store: &Store) -> O
     let written =
         file.and_then(|file| file.definitions.get(&(stores::noun_of(store), store.name.to_string())));
     let words = written.and_then(|written| Words::if_new(state, written));
+    let is_undoing = words.as_ref().is_some_and(|words| words.is_undoing);
     // A definition that is refused changes nothing.
     let wanted = words.and_then(|words| configure::wanted_store(state, store, &words).ok());
     let wanted = wanted.filter(|wanted| stores::check_definition(state, store, wanted).is_ok());
@@ -82,7 +83,8 @@ fn of_store(proposed: Resolver<'_>, file: Option<&Declared>, store: &Store) -> O
     let has_policy = [proposed.rules.policies, state.policy_index()]
         .iter()
         .any(|it| !it.matching(target, &store.name).is_empty());
-    let is_new_behaviour = is_inherited && (written.is_none() || has_policy);
+    let is_new_behaviour =
+        (is_inherited && (written.is_none() || has_policy)) || (is_undoing && found.messages > 0);
     Some(Discard { is_inherited, needs_confirmation: found.needs_confirmation || is_new_behaviour, ..found })
 }
 

@@ -1,6 +1,6 @@
 //! The running definitions as a configuration file would have them.
 
-use crate::admin::{Exported, Response, Written};
+use crate::admin::{Exported, Response, Undo, Written};
 use crate::manage::configure;
 use crate::state::State;
 use crate::state::inherit::Heir;
@@ -36,7 +36,7 @@ pub(super) fn page(state: &State, after: Option<&(Noun, String)>) -> Response {
     let mut add = |noun, name: &str, settings, is_implied| {
         let is_from_file = configure::said(state, noun, name).is_some();
         items.push(Exported {
-            written: Written { noun, name: name.to_owned(), settings },
+            written: Written { noun, name: name.to_owned(), settings, undo: Undo::Nothing },
             is_from_file,
             is_implied,
         });

@@ -37,6 +37,7 @@ mod unreached;
 mod views;
 pub(crate) mod waiting;
 
+use crate::access::company::{PRINCIPAL_LEVEL, TOKEN_USER};
 use crate::access::requests::Operator;
 use crate::admin::{ConsoleRequest, Request, Response, StatusView};
 use crate::broker::Broker;
@@ -61,6 +62,9 @@ impl Engine {
             name: self.state().settings.name.clone(),
             broker_id: uuid::Uuid::from_bytes(self.state().broker_id).to_string(),
             compatibility: self.compatibility().to_string(),
+            record_level: self.level(),
+            oldest_release: self.oldest_release().to_string(),
+            lacks_voters: self.state().lacks_voters,
             connections: self.broker.clients.conns.len(),
             channels: self.state().channels.len(),
             queues: self.state().queues.len(),
@@ -86,8 +90,19 @@ impl Engine {
     }
 }
 
-/// Carries out one request; `None` if it is answered later.
+/// Carries out one request; `None` if it is answered later. A request that needs a higher record level raises it.
 fn administer(engine: &mut Engine, reply: u64, request: Request) -> Option<Result<Response, Refusal>> {
+    let again = (engine.level() < engine.state().highest_level()).then(|| request.clone());
+    let result = attempt(engine, reply, request);
+    match again {
+        Some(request) if matches!(result, Some(Err(_))) && engine.raise_level() => {
+            attempt(engine, reply, request)
+        }
+        _ => result,
+    }
+}
+
+fn attempt(engine: &mut Engine, reply: u64, request: Request) -> Option<Result<Response, Refusal>> {
     let Request::As { principal, origin, request } = request else {
         return carry_out(engine, reply, request, None).transpose();
     };
@@ -212,6 +227,9 @@ fn carry_out_for_broker(
         Request::ListDifferences { after } => configure::list_differences(engine.state(), after),
         Request::SetUsers(users) => set_users(&mut engine.broker, users),
         Request::AdmitCompanyUser { user, groups, issued } => {
+            if user.starts_with(TOKEN_USER) {
+                engine.want_level(PRINCIPAL_LEVEL);
+            }
             engine.broker.admit_company_user(&user, groups, issued)?
         }
         Request::SetCompanySources(sources) => engine.broker.follow_company_sources(&sources),
@@ -220,7 +238,7 @@ fn carry_out_for_broker(
             Response::Done
         }
         Request::Applying(begins) => set_applying(&mut engine.broker, begins),
-        Request::SetBroker(settings) => set_broker(engine, &settings),
+        Request::SetBroker(settings) => set_broker(engine, *settings),
         Request::ExplainRight { user, right, on } => engine.state().right_of(&user, right, on)?,
         Request::Visibility { principal } => engine.state().visibility(&principal),
         Request::Grants { principal } => engine.state().grants(&principal),
@@ -257,10 +275,12 @@ fn set_applying(broker: &mut Broker, begins: bool) -> Response {
 }
 
 /// The configuration file was read again.
-fn set_broker(engine: &mut Engine, settings: &BrokerSettings) -> Response {
+fn set_broker(engine: &mut Engine, settings: BrokerSettings) -> Response {
     let state = &mut engine.broker.storage.state;
+    let settings = BrokerSettings { defaults: state.settings.defaults.clone(), ..settings };
     let has_new_rules = state.settings.dead_letter_rules != settings.dead_letter_rules;
-    if state.settings.follow(settings) {
+    if state.settings != settings {
+        state.settings = settings;
         state.definitions_changed += 1;
         let channels = state.channels.keys().cloned();
         channels.for_each(|channel| state.links.interest.look_at(channel));
@@ -271,7 +291,7 @@ fn set_broker(engine: &mut Engine, settings: &BrokerSettings) -> Response {
     }
     if has_new_rules {
         // Those that no rule was for are looked at again.
-        engine.rules = Rules::new(&settings.dead_letter_rules);
+        engine.rules = Rules::new(&engine.state().settings.dead_letter_rules);
         rules::note_dead_letter(engine.storage());
     }
     Response::Configured { created: false, changes: Vec::new() }

@@ -33,7 +33,15 @@ pub(super) fn answer(broker: &mut Broker, request: PolicyRequest) -> Result<Resp
     let state = &broker.storage.state;
     match request {
         PolicyRequest::Inherited { noun, name } => Ok(Response::Inherited(inherited(state, noun, &name))),
-        PolicyRequest::Discards { proposal, from } => discards::count(state, &proposal, from),
+        PolicyRequest::Discards { proposal, from } => {
+            // A plan assumes the level that the change would bring, and must not raise it.
+            let state = &mut broker.storage.state;
+            let (actual, assumed) = (state.level, state.highest_level());
+            state.level = assumed;
+            let counted = discards::count(state, &proposal, from);
+            state.level = actual;
+            counted
+        }
         PolicyRequest::Configure(file) => configure_all(broker, &file).map(Response::PoliciesConfigured),
         PolicyRequest::Advance => Ok(Response::Pending(!state.disk_full && apply_some(broker))),
     }
@@ -62,7 +70,7 @@ fn inherited(state: &State, noun: Noun, name: &str) -> InheritedSettings {
 
 /// Refuses a feature that an older member of the cluster could not read or would ignore.
 pub(super) fn check_level(state: &State, name: &str, feature: &str) -> Result<(), Refusal> {
-    if state.level >= POLICY_LEVEL {
+    if state.require_level(POLICY_LEVEL) {
         return Ok(());
     }
     let text = format!("a member of this cluster does not know {feature}: upgrade all members first");

@@ -3,15 +3,13 @@
 use crate::engine::Engine;
 use crate::link::routing::demand;
 use crate::state::State;
+use crate::state::level::level_of;
 use crate::storage::Storage;
 use crate::store::Store;
 use postroad_model::compatibility::{Compatibility, Scope};
 use postroad_model::definition::{Crossing, DestinationKind, topics_of_queue};
 use postroad_model::settings::PublisherDedupe;
 use postroad_record::{MadeBy, Record};
-
-/// The record level of release 0.3. Existing data of a lower level comes from 0.1 or 0.2.
-const LEVEL_OF_0_3: u8 = 2;
 
 /// The key of the `Said` record that holds the value of the last start. Every release keeps that record and ignores an unknown noun,
 /// so the value needs no new record level. The noun must sort last: a page of differences ends at an unknown one.
@@ -21,7 +19,7 @@ impl State {
     /// Whether the data comes from release 0.1 or 0.2.
     fn predates_0_3(&self) -> bool {
         let is_new = self.broker_id == [0; 16];
-        self.is_upgraded_from_0_2 || (!is_new && self.level < LEVEL_OF_0_3)
+        self.is_upgraded_from_0_2 || (!is_new && self.level < level_of(Compatibility::V0_3))
     }
 
     /// The value of the last start, or the default for data that has recorded none.

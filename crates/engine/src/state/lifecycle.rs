@@ -43,15 +43,16 @@ impl Engine {
     }
 
     /// Makes what every broker has: its id and its dead-letter queue (DLQ-1). Call it once, after
-    /// [`Engine::recovered`], with the time of this start; its records are a step. No other program reads the journal of a broker
-    /// of its own, so that has the highest level.
+    /// [`Engine::recovered`], with the time of this start; its records are a step.
     pub fn bootstrap(&mut self, started: WallMs) {
         self.bootstrap_at(started, postroad_record::LEVEL);
     }
 
-    /// The same for data that is to have at least this level.
-    pub fn bootstrap_at(&mut self, started: WallMs, level: u8) {
+    /// The same for a journal whose readers all know the records up to the level `readable`.
+    pub fn bootstrap_at(&mut self, started: WallMs, readable: u8) {
         self.storage().adopt_compatibility();
+        self.set_readable_level(readable);
+        let level = self.state().due_level();
         if level > self.level() {
             self.storage().record_level(level);
         }

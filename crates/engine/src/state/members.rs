@@ -24,22 +24,9 @@ pub struct Miscount {
 }
 
 impl Engine {
-    /// The level of the data: see [`Record::level`].
-    #[must_use]
-    pub const fn level(&self) -> u8 {
-        self.state().level
-    }
-
-    /// Every program that reads this journal knows the records of this level, so they are written from now on. A level never falls.
-    pub fn raise_level(&mut self, level: u8) {
-        if level > self.level() {
-            self.storage().record_level(level);
-            crate::topic::virtual_topic::review::note_all(self.storage());
-            crate::link::roster::announce_capabilities(&mut self.storage().state);
-            crate::link::peer::fencing::store_all(self);
-            self.storage().record_baseline();
-            self.storage().work.commit();
-        }
+    /// Refuses or accepts messages, as `[cluster] min_voters` requires.
+    pub fn set_lacks_voters(&mut self, lacks_voters: bool) {
+        self.storage().state.lacks_voters = lacks_voters;
     }
 
     /// Tells members that follow how many events each store has, if they can read that. The snapshot must be of this moment. A
@@ -70,6 +57,10 @@ impl State {
 
     /// Refuses a message that would not reach the cluster. With the code of a full disk, senders and links keep it and try again.
     pub(crate) fn check_unclaimed(&self, name: &str) -> Result<(), Refusal> {
+        if self.lacks_voters {
+            let text = "fewer members vote than [cluster] min_voters requires, so nothing is stored: start the other members";
+            return Err(Refusal::new(Code::DiskFull, name, text));
+        }
         if self.now.mono >= self.claimed_until {
             return Ok(());
         }

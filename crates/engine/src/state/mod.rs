@@ -7,6 +7,7 @@ mod compatibility;
 pub(crate) mod draft;
 pub(crate) mod generation;
 pub(crate) mod inherit;
+pub(crate) mod level;
 pub(crate) mod lifecycle;
 pub(crate) mod members;
 pub(crate) mod references;
@@ -138,6 +139,10 @@ pub(crate) struct State {
     pub(crate) is_stopping: bool,
     /// Records up to this level may be written.
     pub(crate) level: u8,
+    /// The reasons and the limit for raising it.
+    pub(crate) next_level: level::NextLevel,
+    /// Fewer members vote than `[cluster] min_voters` requires.
+    pub(crate) lacks_voters: bool,
     /// The journal has the record `UpgradedFrom0_2`.
     is_upgraded_from_0_2: bool,
     /// The value of `[broker] compatibility` in effect.
@@ -205,6 +210,8 @@ impl State {
             crashed: false,
             is_stopping: false,
             level: 0,
+            next_level: level::NextLevel::default(),
+            lacks_voters: false,
             is_upgraded_from_0_2: false,
             compatibility: Compatibility::default(),
             miscount: None,

@@ -29,6 +29,8 @@ impl State {
             ("convert_string_expressions:", CONVERSION_LEVEL)
         } else if self.level < DESTINATION_LEVEL
             && selector.identifiers().any(|name| &*name == "JMSDestination")
+            // The level may follow in the next step, because the syntax needs no new record.
+            && !(self.require_level(DESTINATION_LEVEL) || self.can_reach_level(DESTINATION_LEVEL))
         {
             ("JMSDestination", DESTINATION_LEVEL)
         } else {

@@ -55,7 +55,12 @@ fn read_file(broker: &mut Broker, file: &File) {
         broker.ask(Request::Unconfigure { noun, name }).unwrap();
     }
     for ((noun, name), settings) in file {
-        let written = Written { noun: *noun, name: (*name).to_owned(), settings: settings.clone() };
+        let written = Written {
+            noun: *noun,
+            name: (*name).to_owned(),
+            settings: settings.clone(),
+            undo: Default::default(),
+        };
         broker.ask(Request::Configure(Box::new(written))).unwrap();
     }
 }
@@ -283,7 +288,14 @@ fn where_the_file_is_law_operators_can_not_change_what_it_defines() {
     );
     let name = "q".to_owned();
     let settings = members(json!({ "ttl": 5 }));
-    broker.ask(Request::Configure(Box::new(Written { noun: Noun::Queue, name, settings }))).unwrap();
+    broker
+        .ask(Request::Configure(Box::new(Written {
+            noun: Noun::Queue,
+            name,
+            settings,
+            undo: Default::default(),
+        })))
+        .unwrap();
     assert_eq!(running(&mut broker, (Noun::Queue, "q")).unwrap()["ttl"], 5);
 }
 
@@ -300,7 +312,12 @@ fn a_queue_beside_a_channel_is_made_only_by_force() {
     let mut broker = Broker::with(Broker::settings());
     continue_with(&mut broker, "channel orders");
     let written = |noun, name: &str| {
-        Request::Configure(Box::new(Written { noun, name: name.into(), settings: Members::new() }))
+        Request::Configure(Box::new(Written {
+            noun,
+            name: name.into(),
+            settings: Members::new(),
+            undo: Default::default(),
+        }))
     };
     let refused = broker.ask(written(Noun::Queue, "orders")).unwrap_err();
     assert_eq!(refused.code, Code::NameTaken);
@@ -354,6 +371,7 @@ fn aliases_of_the_file_lead_to_queues_and_go_with_it() {
     read_file(&mut broker, &file);
     continue_with(&mut broker, "publish AL 1\nstored q = 1\nqueue AL => NAME_TAKEN\ncrash\npublish AL 2");
     let remote = Written {
+        undo: Default::default(),
         noun: Noun::Remote,
         name: "q".into(),
         settings: members(json!({ "queue": "q", "broker": "b" })),

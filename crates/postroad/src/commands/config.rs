@@ -23,6 +23,7 @@ Examples:
   postroad config diff
   postroad config reload --dry-run          the plan; nothing changes
   postroad config reload
+  postroad config reload --sync             also undoes run-time changes
   postroad config save                      writes run-time changes to the file
   postroad config export > exported.toml    everything that runs, without secrets")]
 pub(crate) struct ConfigCommand {
@@ -46,7 +47,13 @@ enum Verb {
         file: Option<PathBuf>,
     },
     /// Apply the changes of the file; exits with 1 if one is refused or, from compatibility 0.4, needs a restart
-    Reload(Caution),
+    Reload {
+        #[command(flatten)]
+        caution: Caution,
+        /// Make the broker equal to the file: undo run-time changes, and delete the definitions that the file lacks. Those with messages also need --discard
+        #[arg(long)]
+        sync: bool,
+    },
     /// Print all definitions and settings as a configuration file, without secrets
     Export,
 }
@@ -73,7 +80,7 @@ impl ConfigCommand {
         match self.verb {
             Verb::Diff { exit_code } => diff(&api, exit_code),
             Verb::Save { file } => save(&api, file.as_deref()),
-            Verb::Reload(caution) => reload(&api, caution),
+            Verb::Reload { caution, sync } => reload(&api, caution, sync),
             Verb::Export => {
                 let answer = api.get(&Path::of("config").word("export"))?;
                 if api.json {
@@ -107,8 +114,9 @@ fn diff(api: &Api, exit_code: bool) -> Outcome {
     if exit_code && !is_empty { Err(Failure::failed("the broker differs from its file")) } else { Ok(()) }
 }
 
-fn reload(api: &Api, caution: Caution) -> Outcome {
-    let answer = api.post(&caution.on(Path::of("config").word("reload")), Map::new())?.body;
+fn reload(api: &Api, caution: Caution, sync: bool) -> Outcome {
+    let answer =
+        api.post(&caution.on(Path::of("config").word("reload").flag("sync", sync)), Map::new())?.body;
     let outcome: Reload = read(&answer)?;
     if api.json {
         print::json(&answer)?;

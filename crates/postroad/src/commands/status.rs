@@ -39,6 +39,9 @@ impl StatusCommand {
             print::table(super::members::MEMBER, &members, "")?;
             print::line("")?;
         }
-        print::resource(&status, &["name", "version", "compatibility", "uptime_seconds", "connections"])
+        print::resource(
+            &status,
+            &["name", "version", "compatibility", "oldest_release", "uptime_seconds", "connections"],
+        )
     }
 }

@@ -78,6 +78,7 @@ impl TargetFlags {
 
     fn resolve(mut self, matches: &ArgMatches) -> Outcome<Target> {
         let mut amqp_url = None;
+        self.password = self.password.map(|text| postroad_text::secret(&text).to_owned());
         // The login of the context in use never goes to a broker that is named by its URL.
         if (self.context.is_some() || self.url.is_none())
             && let Some(context) = Contexts::read()?.choose(self.context.as_deref())?

@@ -105,7 +105,7 @@ impl Password {
 }
 
 /// Rounds of the salted code, as OWASP's Password Storage Cheat Sheet has them. A code says its own rounds, so older ones still work.
-const ROUNDS: NonZeroU32 = NonZeroU32::new(600_000).expect("it is not 0");
+pub(crate) const ROUNDS: NonZeroU32 = NonZeroU32::new(600_000).expect("it is not 0");
 const BYTES: usize = 32;
 
 /// The salted hash of a password, as the journal and `password_hash` of a `[[user]]` have it.

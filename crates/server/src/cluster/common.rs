@@ -6,8 +6,11 @@ use crate::auth::login::Users;
 use crate::auth::passwords::{is_kept_as, keep};
 use crate::cluster::Secrets;
 use crate::cluster::fencing::Former;
+use crate::cluster::rollout::{AppliedFile, Fingerprint};
 use postroad_cluster::{MemberId, Replication};
-use postroad_config::{Config, DeadLetterSettings, ReplicationMode, SecurityMode, StandbyLoss, User};
+use postroad_config::{
+    ClusterSettings, Config, DeadLetterSettings, ReplicationMode, SecurityMode, StandbyLoss, User,
+};
 use postroad_model::compatibility::Compatibility;
 use postroad_model::definition::UserSettings;
 use postroad_model::settings::BrokerSettings;
@@ -29,6 +32,8 @@ pub(crate) struct Common {
     pub(super) sites: BTreeMap<MemberId, String>,
     #[serde(default)]
     pub(super) former: Former,
+    #[serde(default)]
+    pub(super) file: AppliedFile,
 }
 
 /// A change of [`Common`].
@@ -37,6 +42,7 @@ pub(crate) enum Amendment {
     Settings(Box<Settings>),
     LinkFiles(BTreeMap<String, String>),
     Sites(BTreeMap<MemberId, String>),
+    File(AppliedFile),
     AddSecret,
     DropOldSecrets,
     /// No change. A disk learns only with the next entry that an entry is safe.
@@ -45,13 +51,14 @@ pub(crate) enum Amendment {
 
 impl Common {
     /// The first member brings its own settings.
-    pub(crate) fn founded(config: &Config) -> Result<Self, ServeError> {
+    pub(crate) fn founded(config: &Config, fingerprint: Fingerprint) -> Result<Self, ServeError> {
         let settings = Settings::read(config, &config.broker.name, &BTreeMap::new())?;
         let link_files = crate::auth::link_files::LinkFiles::of(config).read();
         let link_files = link_files
             .map_err(|source| crate::StorageError::Folder { folder: config.data_dir.clone(), source })?;
         let former = Former::read(&config.data_dir)?;
-        Ok(Self { settings, link_files, former, ..Self::default() }.amended(Amendment::AddSecret))
+        let file = AppliedFile { fingerprint, overruled: Vec::new() };
+        Ok(Self { settings, link_files, former, file, ..Self::default() }.amended(Amendment::AddSecret))
     }
 
     pub(super) fn amended(mut self, amendment: Amendment) -> Self {
@@ -59,6 +66,7 @@ impl Common {
             Amendment::Settings(settings) => self.settings = *settings,
             Amendment::LinkFiles(files) => self.link_files.extend(files),
             Amendment::Sites(sites) => self.sites = sites,
+            Amendment::File(file) => self.file = file,
             Amendment::AddSecret => self.secrets.add(),
             Amendment::DropOldSecrets => {
                 self.secrets.drop_old();
@@ -124,6 +132,11 @@ impl Settings {
         self.broker.compatibility
     }
 
+    /// The oldest release that can read these settings, if that is not every one. A release stops at a value that it does not know.
+    pub(crate) fn oldest_release(&self) -> Option<Compatibility> {
+        self.broker.compatibility.filter(|value| *value > Compatibility::V0_4)
+    }
+
     /// Whether confirmations wait for the standby.
     pub(super) const fn replication(&self) -> Replication {
         match (self.replication, self.on_standby_loss) {
@@ -141,7 +154,9 @@ impl Settings {
     /// The settings that a file proposes in place of these. Takes a tenth of a second or more for each new password.
     pub(crate) fn proposed_by(&self, file: &Config) -> Result<Self, ServeError> {
         // The mode changes with a start only.
-        Ok(Self { mode: self.mode, ..Self::read(file, &self.broker.name, &self.users)? })
+        let mut settings = Self { mode: self.mode, ..Self::read(file, &self.broker.name, &self.users)? };
+        settings.broker.compatibility = settings.broker.compatibility.or(self.broker.compatibility);
+        Ok(settings)
     }
 
     /// The configuration with which a machine leads. Its users only name their groups: logins go by [`Self::users`].
@@ -157,6 +172,11 @@ impl Settings {
         Config {
             broker: with_memory(&self.broker, &machine.broker),
             dead_letters: self.dead_letters,
+            cluster: ClusterSettings {
+                replication: self.replication,
+                on_standby_loss: self.on_standby_loss,
+                ..machine.cluster.clone()
+            },
             users: self.users.iter().map(user).collect(),
             ..machine.clone()
         }
@@ -201,7 +221,7 @@ impl Settings {
 }
 
 /// The broker settings of a file as the members share them.
-fn shared(config: &Config, name: &str) -> BrokerSettings {
+pub(super) fn shared(config: &Config, name: &str) -> BrokerSettings {
     let mut broker = BrokerSettings {
         name: name.to_owned(),
         max_message_size: config.broker.max_message_size.min(LONGEST_MESSAGE),

@@ -40,6 +40,9 @@ pub(crate) struct MemberInfo {
     /// The newest compatibility value that it knows. Releases before 0.5 name none.
     #[serde(default)]
     newest_compatibility: Option<String>,
+    /// The file with which it started. Releases before 0.5 name none.
+    #[serde(default)]
+    pub(super) file: super::Fingerprint,
 }
 
 /// Why another machine can't be a member beside this one.
@@ -78,6 +81,7 @@ impl MemberInfo {
             broker: None,
             generation: 0,
             newest_compatibility: Some(Compatibility::NEWEST.to_string()),
+            file: super::Fingerprint::default(),
         }
     }
 

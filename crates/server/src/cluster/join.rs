@@ -15,7 +15,7 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::BytesMut;
 use futures_util::StreamExt;
 use postroad_cluster::{MemberId, Vote};
-use postroad_config::{Config, member_url};
+use postroad_config::{Config, Password, member_url};
 use postroad_durable::member::{Identity, StateWriter};
 use postroad_journal::FileDisk;
 use postroad_tls::Vouching;
@@ -50,7 +50,10 @@ impl Contact {
         let url = member_url(&text, tls, PORT).map_err(|why| MemberError::Address(text, why))?;
         let from_environment = || {
             let name = std::env::var("POSTROAD_USER").ok()?;
-            Some(format!("{name}:{}", std::env::var("POSTROAD_PASSWORD").unwrap_or_default()))
+            Some(format!(
+                "{name}:{}",
+                Password::Environment("POSTROAD_PASSWORD".to_owned()).read().unwrap_or_default()
+            ))
         };
         Ok(Self { url, login: login.map(str::to_owned).or_else(from_environment) })
     }

@@ -123,6 +123,8 @@ pub(crate) struct LeaderTasks {
     everywhere: Vec<(u64, oneshot::Sender<()>)>,
     concerns: Concerns,
     backfills: Backfills,
+    /// `[cluster] min_voters`.
+    min_voters: u8,
 }
 
 impl LeaderTasks {
@@ -131,6 +133,7 @@ impl LeaderTasks {
         inbox: mpsc::UnboundedReceiver<FromMember>,
         transport: Transport,
         backfills: Backfills,
+        min_voters: u8,
     ) -> Self {
         Self {
             inbox,
@@ -146,6 +149,7 @@ impl LeaderTasks {
             everywhere: Vec::new(),
             concerns: Concerns::default(),
             backfills,
+            min_voters,
         }
     }
 
@@ -200,9 +204,7 @@ impl LeaderTasks {
             }
             FromMember::List(answer) => {
                 let mut views = engine.group().map(|group| views(group, &self.transport)).unwrap_or_default();
-                if let Some(own) = views.iter_mut().find(|view| view.role == "leader") {
-                    own.concerns = self.concerns.clone();
-                }
+                views.iter_mut().for_each(|view| view.concerns = self.concerns_of(view));
                 drop(answer.send(views));
             }
             FromMember::Amend(amendment, answer) => {
@@ -236,6 +238,15 @@ impl LeaderTasks {
             other => return self.take_of_sites(engine, other),
         }
         Ok(())
+    }
+
+    fn concerns_of(&self, member: &MemberView) -> Concerns {
+        let mut concerns = if member.role == "leader" { self.concerns.clone() } else { Concerns::default() };
+        let parts = self.transport.file_differences(member.member);
+        if !parts.is_empty() && concerns.file_differs.as_ref().is_none_or(Vec::is_empty) {
+            concerns.file_differs = Some(parts);
+        }
+        concerns
     }
 
     fn take_of_sites(
@@ -372,6 +383,7 @@ impl LeaderTasks {
         let now = clock.mono();
         if now >= self.next_tick {
             self.follow_sites(engine);
+            engine.require_voters(self.min_voters);
             engine.tick(now);
             self.next_tick = now + TICK_MS;
         }

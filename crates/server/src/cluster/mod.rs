@@ -6,7 +6,7 @@
 //! Where to look: `roles` (the roles, one after the other), `follow` (the loop of a follower), `lead` (what a leader's engine loop has to
 //! do with the others), `transport` (packets between members), `relay` (clients of a follower), `join` and `state` (how a member gets its state),
 //! `call` (requests to other members), `info` (which machines can work together), `common` (settings and users of all members),
-//! `secrets` (how they know each other), `damage` (messages that the leader can't read), `requests` (changes of the members),
+//! `rollout` (when a changed file applies), `secrets` (how they know each other), `damage` (messages that the leader can't read), `requests` (changes of the members),
 //! `duplicates` (two processes as one member), `sites` (active and standby), `backfill` (a standby catches up from disk), `takeover` (a forced
 //! site switch), `fencing` (a broker that was replaced), `retired` (data that must not be served again).
 
@@ -25,6 +25,7 @@ mod relay;
 mod requests;
 pub(crate) mod retired;
 mod roles;
+mod rollout;
 mod secrets;
 mod sites;
 mod state;
@@ -42,6 +43,7 @@ pub(crate) use postroad_api::MemberView;
 pub(crate) use relay::{RELAY, no_quorum};
 pub(crate) use requests::Change;
 pub(crate) use roles::Node;
+pub(crate) use rollout::Fingerprint;
 pub(crate) use secrets::Secrets;
 pub(crate) use state::{STATE, send_state};
 pub(crate) use transport::{PACKETS, TWIN, Transport};

@@ -204,7 +204,8 @@ impl Relay {
     /// The member's own paths; everything else is the leader's.
     fn router(self, gate: MemberGate, is_loopback: bool) -> Router {
         let ready = |State(relay): State<Self>| async move {
-            if relay.leader.borrow().is_some() { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE }
+            let is_ready = relay.leader.borrow().is_some() && !relay.transport.awaits_rollout();
+            if is_ready { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE }
         };
         let believing =
             axum::middleware::map_request_with_state(self.transport.clone(), Origin::believe_members);

@@ -11,7 +11,7 @@ use crate::cluster::relay::{Relay, turning_away};
 use crate::cluster::retired::{Note, fault_of};
 use crate::cluster::takeover::{Readiness, stop_others};
 use crate::cluster::transport::Transport;
-use crate::cluster::{Amendment, FromMember, MemberError, MemberInfo, fencing, join};
+use crate::cluster::{Amendment, Fingerprint, FromMember, MemberError, MemberInfo, fencing, join};
 use crate::engine_loop::EngineLoopError;
 use crate::reactor::protocols::amqp_listeners;
 use crate::reactor::tls::Certificates;
@@ -38,6 +38,8 @@ const LAST_RESPONSE: Duration = Duration::from_millis(100);
 /// A member of a cluster in this process.
 pub(crate) struct Node<'n> {
     pub(crate) config: Config,
+    /// The file that a founder has applied. Any other member starts with `config`.
+    pub(crate) founding_file: Option<Config>,
     pub(crate) options: &'n ServeOptions,
     pub(crate) runtime: &'n Runtime,
     pub(crate) signals: &'n mut Signals,
@@ -110,7 +112,14 @@ impl Node<'_> {
             );
         }
         let mut info = MemberInfo::new(&self.config, address.clone());
-        info.broker = Some(opened.follower.engine().broker_id());
+        let id = opened.follower.engine().broker_id();
+        info.broker = Some(id);
+        match Fingerprint::of(self.founding_file.as_ref().unwrap_or(&self.config), id) {
+            Ok(file) => info.file = file,
+            Err(error) => {
+                tracing::error!(%error, "this member's file can't be compared with those of the others");
+            }
+        }
         let of = |protocol| self.bound.iter().filter(move |bound| bound.protocol == protocol);
         let http = self
             .bound
@@ -239,8 +248,12 @@ impl Node<'_> {
             }
         };
         tracing::info!(member = identity.me, "leading");
-        let leader =
-            LeaderTasks::new(inbox, transport.clone(), Backfills::new(reader.clone(), owner.clone()));
+        let leader = LeaderTasks::new(
+            inbox,
+            transport.clone(),
+            Backfills::new(reader.clone(), owner.clone()),
+            self.config.cluster.min_voters,
+        );
         let settings = self.settings(transport, owner)?;
         let config = settings.at(&self.config);
         let (gate, users) = (gate.leads(reader.clone()), settings.logins());
@@ -317,7 +330,7 @@ impl Node<'_> {
                 broker.abandon();
                 Ok(true)
             }
-            Ok(End::Stop) => {
+            Ok(end @ (End::Stop | End::Restart)) => {
                 tracing::info!("stopping");
                 match broker.stop() {
                     // It was to lead no more anyway.
@@ -325,7 +338,7 @@ impl Node<'_> {
                     Err(error) => return Err(error),
                 }
                 tracing::info!("stopped");
-                Ok(false)
+                Ok(matches!(end, End::Restart))
             }
             Ok(End::Found(..)) => Ok(true),
             Err(error @ ServeError::Engine(EngineLoopError::Member(_))) => {

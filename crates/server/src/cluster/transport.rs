@@ -64,6 +64,7 @@ struct Own {
     info: MemberInfo,
     certificates: Certificates,
     link_files: LinkFiles,
+    started: Instant,
     known: Mutex<Known>,
 }
 
@@ -110,7 +111,14 @@ impl Transport {
         let (orders, inbox) = mpsc::unbounded_channel();
         let runtime =
             tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(ServeError::Thread)?;
-        let own = Arc::new(Own { me, info, certificates, link_files, known: Mutex::default() });
+        let own = Arc::new(Own {
+            me,
+            info,
+            certificates,
+            link_files,
+            started: Instant::now(),
+            known: Mutex::default(),
+        });
         let transport = Self { orders, runtime: runtime.handle().clone(), own: Arc::clone(&own) };
         let thread = std::thread::Builder::new().name("postroad-members".to_owned());
         let run = move || {
@@ -134,6 +142,11 @@ impl Transport {
 
     pub(crate) fn me(&self) -> MemberId {
         self.own.me
+    }
+
+    /// The time since this process became a member.
+    pub(super) fn uptime(&self) -> Duration {
+        self.own.started.elapsed()
     }
 
     /// The generation of this member's data.

@@ -9,7 +9,6 @@ use postroad_config::Config;
 use postroad_model::refusal::{Code, Refusal};
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::sync::{Mutex, MutexGuard, mpsc, oneshot};
 
@@ -25,6 +24,15 @@ type Drained = BTreeSet<String>;
 /// Somebody wants the configuration file to be read again, and waits for what came of it or why it can't be used.
 pub type ReloadCall = oneshot::Sender<Result<Reload, String>>;
 
+/// The flags of `config reload`.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct ReloadFlags {
+    /// Stored messages may be discarded.
+    pub(crate) discard: bool,
+    /// Run-time changes are undone, and definitions that the file lacks are deleted.
+    pub(crate) sync: bool,
+}
+
 /// Asks the engine on behalf of operators. Clones share one queue, and change definitions one after the other.
 #[derive(Clone, Debug)]
 pub struct AdminHandle {
@@ -34,8 +42,8 @@ pub struct AdminHandle {
     reloads: Option<mpsc::Sender<ReloadCall>>,
     /// Held for the whole of an operator's reload.
     reloading: Arc<Mutex<()>>,
-    /// That reload may discard stored messages.
-    may_discard: Arc<AtomicBool>,
+    /// The flags of that reload.
+    reload_flags: Arc<std::sync::Mutex<ReloadFlags>>,
     /// The connections of bridges.
     pub(crate) bridges: Bridges,
     /// The principal whose permissions the requests need; `None` for the broker's own requests.
@@ -75,7 +83,7 @@ impl AdminHandle {
             file: Arc::default(),
             reloads: None,
             reloading: Arc::default(),
-            may_discard: Arc::default(),
+            reload_flags: Arc::default(),
             bridges: Bridges::default(),
             principal: None,
             origin: Origin::Local,
@@ -117,21 +125,20 @@ impl AdminHandle {
     ///
     /// # Errors
     /// Why the file can't be used, or that nobody reads one here.
-    pub(crate) async fn reload(&self, discard: bool) -> Result<Reload, AdminError> {
+    pub(crate) async fn reload(&self, flags: ReloadFlags) -> Result<Reload, AdminError> {
         let (answer, answered) = oneshot::channel();
         let reloads = self.reloads.as_ref().ok_or(AdminError::Stopped)?;
         let _turn = self.reloading.lock().await;
-        self.may_discard.store(discard, Ordering::SeqCst);
+        *self.reload_flags.lock().unwrap_or_else(std::sync::PoisonError::into_inner) = flags;
         let outcome = async { reloads.send(answer).await.ok().and(answered.await.ok()) }.await;
-        self.may_discard.store(false, Ordering::SeqCst);
         outcome
             .ok_or(AdminError::Stopped)?
             .map_err(|why| Refusal::new(Code::BadValue, "configuration", why).into())
     }
 
-    /// Whether the operator who waits for a reload has confirmed that it may discard stored messages.
-    pub(crate) fn may_discard(&self) -> bool {
-        self.may_discard.load(Ordering::SeqCst)
+    /// The flags of the reload that an operator has requested. They apply to no other reload.
+    pub(crate) fn take_reload_flags(&self) -> ReloadFlags {
+        std::mem::take(&mut self.reload_flags.lock().unwrap_or_else(std::sync::PoisonError::into_inner))
     }
 
     /// The configuration file as it was read last.

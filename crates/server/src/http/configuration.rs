@@ -3,7 +3,7 @@
 use super::App;
 use super::body::{NoParams, Params};
 use super::errors::{ApiError, ApiResult};
-use super::policies::ChangeParams;
+use crate::handoff::admin::ReloadFlags;
 use crate::handoff::visible::Visible;
 use crate::startup::drift;
 use axum::Json;
@@ -29,7 +29,9 @@ pub(super) async fn diff(
     let (file, gate) = (app.admin.file(), app.info.gate.as_ref());
     let config = if last_read { None } else { drift::on_disk(&file, gate).await? };
     let mut diff = match config {
-        Some(config) => drift::compare(&app.admin.unrestricted(), &config, gate, false).await?.diff,
+        Some(config) => {
+            drift::compare(&app.admin.unrestricted(), &config, gate, ReloadFlags::default()).await?.diff
+        }
         None => since_last_read(&app).await?,
     };
     let visible = &app.admin.visible;
@@ -62,12 +64,27 @@ async fn since_last_read(app: &App) -> ApiResult<ConfigDiff> {
     Ok(ConfigDiff { file: file.path(), items, refused: file.refused.clone(), ..ConfigDiff::default() })
 }
 
+#[derive(Debug, Default, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct ReloadParams {
+    /// Only reports the effect, and changes nothing.
+    dry_run: bool,
+    /// Confirms that stored messages may expire, be evicted or, with `sync`, be deleted.
+    discard: bool,
+    /// Also undoes run-time changes, and deletes the definitions that the file lacks.
+    sync: bool,
+}
+
 /// Reads the file again, as SIGHUP does.
 pub(super) async fn reload(
     app: App,
-    Params(ChangeParams { dry_run, discard }): Params<ChangeParams>,
+    Params(ReloadParams { dry_run, discard, sync }): Params<ReloadParams>,
 ) -> ApiResult<Json<Reload>> {
-    let mut outcome = if dry_run { plan(&app, discard).await? } else { app.admin.reload(discard).await? };
+    let flags = ReloadFlags { discard, sync };
+    let mut outcome = if dry_run { plan(&app, flags).await? } else { app.admin.reload(flags).await? };
+    if sync && !dry_run {
+        crate::startup::sync::prune(&app.admin, &app.info.logins, discard, &mut outcome).await?;
+    }
     let visible = &app.admin.visible;
     for things in [&mut outcome.created, &mut outcome.deleted, &mut outcome.kept] {
         things.retain(|it| visible.named(it.noun, &it.name));
@@ -82,7 +99,7 @@ pub(super) async fn reload(
     Ok(Json(outcome))
 }
 
-async fn plan(app: &App, discard: bool) -> ApiResult<Reload> {
+async fn plan(app: &App, flags: ReloadFlags) -> ApiResult<Reload> {
     let gate = app.info.gate.as_ref();
     let Some(config) = drift::on_disk(&app.admin.file(), gate).await?.filter(|config| config.file.is_some())
     else {
@@ -94,7 +111,7 @@ async fn plan(app: &App, discard: bool) -> ApiResult<Reload> {
     };
     drift::check_secrets(&config)?;
     let drift::Drift { diff, mut plan } =
-        drift::compare(&app.admin.unrestricted(), &config, gate, discard).await?;
+        drift::compare(&app.admin.unrestricted(), &config, gate, flags).await?;
     let is_planned = |it: &&Difference| match &it.setting {
         Some(setting) => plan
             .changed

@@ -19,6 +19,9 @@ pub(super) async fn healthz() -> Json<Value> {
 /// The engine answers: recovery is over, and it is not stuck.
 pub(super) async fn readyz(app: App) -> ApiResult<Json<Value>> {
     match tokio::time::timeout(READY_WITHIN, app.admin.ask(ask::status())).await {
+        Ok(Ok(view)) if view.lacks_voters => Err(ApiError::unavailable(
+            "fewer members vote than [cluster] min_voters requires: start the other members",
+        )),
         Ok(answer) => Ok(answer.map(|_| Json(json!({ "status": "ready" })))?),
         Err(_) => Err(ApiError::unavailable("the broker is too busy to answer: look at its log")),
     }
@@ -26,7 +29,12 @@ pub(super) async fn readyz(app: App) -> ApiResult<Json<Value>> {
 
 /// Shows the identity and state of the broker.
 pub(super) async fn status(app: App, _: NoParams) -> ApiResult<Json<Value>> {
-    let view = app.admin.ask(ask::status()).await?;
+    let mut view = app.admin.ask(ask::status()).await?;
+    if let Some(release) =
+        app.info.gate.as_ref().and_then(|gate| gate.transport().common().settings.oldest_release())
+    {
+        view.oldest_release = release.to_string();
+    }
     let mut status = serde_json::to_value(&view).unwrap_or_default();
     if let Value::Object(members) = &mut status {
         members.insert("version".to_owned(), app.info.version.as_str().into());

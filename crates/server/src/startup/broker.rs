@@ -7,10 +7,10 @@ use crate::audit::Audit;
 use crate::auth::login::{Logins, Users};
 use crate::clock::Clock;
 use crate::cluster::fencing::Fence;
-use crate::cluster::{Amendment, LeaderTasks, MemberGate};
+use crate::cluster::{Amendment, Common, Fingerprint, LeaderTasks, MemberGate};
 use crate::engine_loop::loader::Loader;
 use crate::engine_loop::{EngineLoop, EngineLoopError, Helpers};
-use crate::handoff::admin::{AdminError, AdminHandle, ReloadCall};
+use crate::handoff::admin::{AdminError, AdminHandle, ReloadCall, ReloadFlags};
 use crate::handoff::{EngineHandle, Input};
 use crate::http::{Backups, Forks, Founder, Limits, Origin, Places, Reach, ServerInfo};
 use crate::observe::Observer;
@@ -21,7 +21,7 @@ use crate::reactor::listener::bind;
 use crate::reactor::threads::{Further, Threads};
 use crate::reactor::tls::Certificates;
 use crate::reactor::websocket::Upgraded;
-use crate::startup::define::{define, exchange_users, localise_links, redefine};
+use crate::startup::define::{define, prepare, redefine};
 use crate::startup::storage::Storage;
 use crate::stats::{Machine, Notices};
 use crate::tools::Tools;
@@ -32,6 +32,7 @@ use postroad_durable::{Dial, Reading, Setup};
 use postroad_engine::RemoteRequest;
 use postroad_journal::{Event, Options, Recovered};
 use postroad_model::compatibility::{Behaviour, Compatibility};
+use postroad_model::id::BrokerId;
 use std::future::Future;
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::sync::Arc;
@@ -102,6 +103,9 @@ pub(crate) fn setup(config: &Config, clock: Clock) -> Setup {
 /// A broker that runs on threads of its own.
 #[derive(Debug)]
 pub struct Broker {
+    id: BrokerId,
+    /// The value in effect.
+    compatibility: Compatibility,
     addresses: Vec<(Protocol, SocketAddr)>,
     recovered: Recovered,
     admin: AdminHandle,
@@ -159,11 +163,10 @@ impl Broker {
             Some(Leading { leader, gate, users }) => (Reload::default(), users, Some(leader), Some(gate)),
             None => (define(&mut engine, config, clock.now())?, Users::read(config)?, None, None),
         };
-        localise_links(&mut engine, config, clock.now())?;
-        let made = exchange_users(&mut engine, config, clock.now())?;
+        let made = prepare(&mut engine, config, clock.now())?;
         let certificates = Certificates::watched(&config.tls)?;
         let bound = bound.map_or_else(|| bind_all(config), Ok)?;
-        let compatibility = engine.engine().compatibility();
+        let (id, compatibility) = (engine.engine().broker_id(), engine.engine().compatibility());
         set_keepalive(&bound, config, compatibility)?;
         let (to_engine, inbox) = EngineHandle::new();
         let (admin, admin_inbox) = mpsc::channel(ADMIN_CALLS);
@@ -208,6 +211,8 @@ impl Broker {
             spawn_threads(config, engine_thread, bound, engine_task, (reactor, dials), operators, report)?;
         tracing::info!(broker = %config.broker.name, %compatibility, frames = recovered.frames, took_ms = clock.mono(), "started");
         Ok(Self {
+            id,
+            compatibility,
             addresses,
             recovered,
             admin,
@@ -247,9 +252,15 @@ impl Broker {
     /// # Errors
     /// If a password or a certificate can't be read, or the broker stops meanwhile.
     pub async fn redefine(&self, config: &Config) -> Result<Reload, String> {
+        self.redefine_with(config, ReloadFlags::default()).await
+    }
+
+    /// The same with the flags of `config reload`.
+    pub(crate) async fn redefine_with(&self, file: &Config, flags: ReloadFlags) -> Result<Reload, String> {
+        let config = &self.with_compatibility(file);
         let certificates = Certificates::read(&config.tls).map_err(|error| error.to_string())?;
         let (config, users) = match &self.gate {
-            None => (config.clone(), Users::read(config).map_err(|error| error.to_string())?),
+            None => (file.clone(), Users::read(config).map_err(|error| error.to_string())?),
             Some(gate) => {
                 let settings = gate
                     .transport()
@@ -273,7 +284,36 @@ impl Broker {
         self.logins.replace(users);
         self.certificates.replace(&certificates);
         self.logins.clone().tell_sources().await;
-        redefine(&self.admin, &config).await.map_err(|error: AdminError| error.to_string())
+        let outcome = redefine(&self.admin, &config, flags).await;
+        let outcome = outcome.map_err(|error: AdminError| error.to_string())?;
+        if let Some(gate) = &self.gate {
+            gate.note_applied(self.fingerprint(file)?, &outcome).await?;
+        }
+        Ok(outcome)
+    }
+
+    /// A file with the compatibility in effect, if it names none. Leaders before 0.5 know only the value in the shared settings.
+    fn with_compatibility(&self, file: &Config) -> Config {
+        let mut config = file.clone();
+        config.broker.compatibility.get_or_insert(self.compatibility);
+        config
+    }
+
+    /// The fingerprint of a file in this broker's cluster.
+    pub(crate) fn fingerprint(&self, file: &Config) -> Result<Fingerprint, String> {
+        Fingerprint::of(file, self.id).map_err(|error| error.to_string())
+    }
+
+    /// The shared state of a cluster that this broker founds.
+    pub(crate) fn found_cluster(&self) -> Result<Common, ServeError> {
+        // The file may have been reloaded since the start.
+        let file = self.config();
+        Common::founded(&self.with_compatibility(&file), Fingerprint::of(&file, self.id)?)
+    }
+
+    /// The other members, if this broker leads a cluster.
+    pub(crate) const fn gate(&self) -> Option<&MemberGate> {
+        self.gate.as_ref()
     }
 
     /// The configuration as it was applied last.

@@ -4,7 +4,7 @@ use crate::ServeError;
 use crate::auth::link_files::LinkFiles;
 use crate::auth::login::Users;
 use crate::auth::passwords::Code as PasswordCode;
-use crate::handoff::admin::{AdminError, AdminHandle, typed};
+use crate::handoff::admin::{AdminError, AdminHandle, ReloadFlags, typed};
 use crate::handoff::mailbox::EffectSender;
 use crate::startup::drift;
 use futures_util::FutureExt;
@@ -19,6 +19,7 @@ use postroad_engine::Now;
 use postroad_model::definition::{LinkSettings, Noun, Plain, UserSettings};
 use postroad_model::id::StoreKey;
 use postroad_model::refusal::{Code, Refusal};
+use postroad_model::settings::BrokerSettings;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -35,6 +36,8 @@ type Reply<T = Response> = Option<Result<T, Refusal>>;
 /// A file that is being applied: requests to the engine one after the other, and what came of them.
 struct Application<'c, F> {
     config: &'c Config,
+    /// The engine's settings from now on.
+    settings: &'c BrokerSettings,
     engine: F,
     /// The operator has confirmed that stored messages may be discarded.
     may_discard: bool,
@@ -44,10 +47,13 @@ struct Application<'c, F> {
 /// Applies a file. Without a file or a preset, nothing is to be applied.
 async fn apply<E>(
     config: &Config,
-    may_discard: bool,
+    settings: &BrokerSettings,
+    flags: ReloadFlags,
     engine: impl AsyncFnMut(Request) -> Result<Reply, E>,
 ) -> Result<Reload, E> {
-    let mut application = Application { config, engine, may_discard, outcome: Reload::default() };
+    let config = &*super::sync::overruling(config, flags);
+    let mut application =
+        Application { config, settings, engine, may_discard: flags.discard, outcome: Reload::default() };
     if !config.is_bare() {
         application.run().await?;
     }
@@ -62,7 +68,7 @@ impl<E, F: AsyncFnMut(Request) -> Result<Reply, E>> Application<'_, F> {
     async fn run(&mut self) -> Result<(), E> {
         let config = self.config;
         self.ask(ask::applying(true), None).await?;
-        self.ask(ask::set_broker(config.broker.clone()), None).await?;
+        self.ask(ask::set_broker(self.settings.clone()), None).await?;
         let Some(known) = self.ask(ask::list_configured(), None).await? else { return Ok(()) };
         if config.development && !known.is_empty() {
             tracing::warn!("this data has the definitions and defaults of a configuration file: they stay");
@@ -302,7 +308,9 @@ pub(crate) fn define(
     config: &Config,
     now: Now,
 ) -> Result<Reload, ServeError> {
-    let applied = apply(config, false, async |request| reply_early(engine, now, request));
+    let applied = apply(config, &config.broker, ReloadFlags::default(), async |request| {
+        reply_early(engine, now, request)
+    });
     applied.now_or_never().unwrap_or_else(|| unreachable!("the engine answers without waiting"))
 }
 
@@ -324,6 +332,20 @@ pub(super) fn ask_early<T>(
 ) -> Result<Reply<T>, ServeError> {
     let reply = reply_early(engine, now, request)?;
     Ok(reply.and_then(|reply| reply.map(|response| typed(name, read, response).ok()).transpose()))
+}
+
+/// Gives an engine what no record holds, at each start and each change of leader. Returns the users that operators created.
+///
+/// # Errors
+/// [`ServeError::DurableEngine`] if the engine can't go on.
+pub(crate) fn prepare(
+    engine: &mut DurableEngine<EffectSender>,
+    config: &Config,
+    now: Now,
+) -> Result<Users, ServeError> {
+    localise_links(engine, config, now)?;
+    engine.require_voters(config.cluster.min_voters);
+    exchange_users(engine, config, now)
 }
 
 /// Tells the engine whose rights it must check, and gives the users that operators made. No record holds the former, so every start
@@ -386,10 +408,16 @@ pub(crate) fn user(item: DefinitionView) -> Option<(String, UserSettings)> {
 ///
 /// # Errors
 /// If the broker stops meanwhile.
-pub(crate) async fn redefine(handle: &AdminHandle, config: &Config) -> Result<Reload, AdminError> {
+pub(crate) async fn redefine(
+    handle: &AdminHandle,
+    config: &Config,
+    flags: ReloadFlags,
+) -> Result<Reload, AdminError> {
     let (before, mut running) = (handle.file(), config.clone());
     // Logins keep their mode until the broker stops, and rights must go with them.
-    running.security.mode = before.started.as_deref().unwrap_or(config).security.mode;
+    let started = before.started.as_deref().unwrap_or(config);
+    running.security.mode = started.security.mode;
+    let settings = started.engine_after_reload(config);
     let engine = async |request| {
         let mut change = handle.change().await;
         if let Request::Configure(written) = &request
@@ -406,7 +434,7 @@ pub(crate) async fn redefine(handle: &AdminHandle, config: &Config) -> Result<Re
         handle.ask(ask::export(Some((Noun::Policy, char::MAX.into())))).await.map(|(_, defaults)| defaults)
     };
     let earlier = defaults().await?;
-    let mut outcome = apply(&running, handle.may_discard(), engine).await?;
+    let mut outcome = apply(&running, &settings, flags, engine).await?;
     outcome.settings = drift::changed_defaults(&earlier, &defaults().await?);
     outcome
         .settings
@@ -542,7 +570,10 @@ mod tests {
                 _ => Response::Differences { items: Vec::new(), next: None },
             })))
         };
-        let outcome = super::apply(config, false, engine).now_or_never().unwrap().unwrap();
+        let outcome = super::apply(config, &config.broker, ReloadFlags::default(), engine)
+            .now_or_never()
+            .unwrap()
+            .unwrap();
         (asked, outcome)
     }
 

@@ -4,17 +4,17 @@ use crate::auth::certificates::Certificates;
 use crate::auth::login::Users;
 use crate::auth::passwords::Code as PasswordCode;
 use crate::cluster::MemberGate;
-use crate::handoff::admin::{AdminError, AdminHandle};
+use crate::handoff::admin::{AdminError, AdminHandle, ReloadFlags};
 use crate::startup::define::{
     COMPARED, ReadFile, declared, is_of_stream, refusal_of_discards, refusal_of_policies,
 };
+use crate::startup::sync;
 use postroad_api::{
     Change, Comparison, ConfigDiff, Declared, Difference, Discard, Exported, Proposal, Refused, Reload,
     Thing, ask, changed,
 };
 use postroad_config::{Config, Password, SECRET_PREFIX, User, is_same_apart_from_paths};
 use postroad_model::definition::Noun;
-use postroad_model::fields::unit::{show_duration, show_size};
 use postroad_model::id::StoreKey;
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::settings::Defaults;
@@ -97,14 +97,14 @@ async fn compare_definitions(handle: &AdminHandle, config: &Config) -> Result<Co
     Ok(found)
 }
 
-/// Compares a file with the broker. `handle` must have all permissions. With `discard` the plan is that of a confirmed reload.
+/// Compares a file with the broker. `handle` must have all permissions. The plan is that of a reload with these flags.
 pub(crate) async fn compare(
     handle: &AdminHandle,
     config: &Config,
     gate: Option<&MemberGate>,
-    discard: bool,
+    flags: ReloadFlags,
 ) -> Result<Drift, AdminError> {
-    let file = handle.file();
+    let (file, config) = (handle.file(), &*sync::overruling(config, flags));
     let Comparison { differences: mut items, mut plan, .. } = compare_definitions(handle, config).await?;
     let declared = Arc::new(declared(config));
     let has = |noun, name: &str| declared.definitions.contains_key(&(noun, name.to_owned()));
@@ -114,17 +114,8 @@ pub(crate) async fn compare(
     items.retain(|it| !is_of_stream(&declared, it) && !is_same(it));
     let (things, defaults) = running(handle).await?;
     let made_users: Vec<&Exported> = things.iter().filter(|it| it.written.noun == Noun::User).collect();
-    for Exported { written, .. } in things.iter().filter(|it| !it.is_implied) {
-        let (noun, name) = (written.noun, written.name.as_str());
-        let is_in_file = match noun {
-            Noun::Queue | Noun::Topic => has(noun, name) || has(Noun::Stream, name),
-            Noun::User => config.users.iter().any(|user| user.name == name),
-            _ => has(noun, name),
-        };
-        if !is_in_file {
-            items.push(whole(noun, name, "missing", "defined"));
-        }
-    }
+    let surplus = sync::surplus(config, &things);
+    items.extend(surplus.iter().map(|it| whole(it.noun, &it.name, "missing", "defined")));
     for (noun, name) in
         handle.ask(ask::list_configured()).await?.into_iter().filter(|(noun, name)| !has(*noun, name))
     {
@@ -134,10 +125,13 @@ pub(crate) async fn compare(
             list.push(Thing { noun, name });
         }
     }
+    if flags.sync {
+        sync::plan(handle, surplus, flags.discard, &mut plan).await?;
+    }
     let mut settings = Vec::new();
     if !config.development {
         settings = changed_defaults(&defaults, &config.broker.defaults);
-        if plan_discards(handle, declared, discard, &mut plan).await? {
+        if plan_discards(handle, declared, flags.discard, &mut plan).await? {
             plan.settings.clone_from(&settings);
         }
     }
@@ -235,39 +229,7 @@ pub(crate) fn changed_defaults(from: &Defaults, to: &Defaults) -> Vec<Change> {
 
 /// The changes of the other settings that a reload applies, apart from users.
 pub(crate) fn changed_settings(from: &Config, to: &Config) -> Vec<Change> {
-    type Read = fn(&Config) -> Value;
     type ReadSecret = fn(&Config) -> Option<&Password>;
-    fn table(config: &Config, title: &str) -> Value {
-        config.tables.get(title).cloned().unwrap_or_default()
-    }
-    let settings: [(&str, Read); 20] = [
-        ("broker.arrival_rename", |it| json!(it.broker.arrival_rename)),
-        ("broker.default_xmitq", |it| json!(it.broker.default_xmitq)),
-        ("broker.max_hops", |it| json!(it.broker.max_hops)),
-        ("broker.max_transit_queues", |it| json!(it.broker.max_transit_queues)),
-        ("broker.routing", |it| json!(it.broker.routing)),
-        ("auto_create.match", |it| json!(it.broker.auto_create_queues)),
-        ("auto_create.channels", |it| json!(it.broker.auto_create_channels)),
-        ("auto_create.queue_arguments", |it| json!(it.broker.takes_queue_arguments)),
-        ("auto_create.delete_after", |it| json!(show_duration(it.broker.delete_unused_after))),
-        ("auto_create.delete_match", |it| json!(it.broker.delete_unused_queues)),
-        ("limits.max_stored", |it| json!(show_size(it.broker.max_stored))),
-        ("interest.linger", |it| json!(show_duration(it.broker.interest_linger))),
-        ("interest.grace", |it| json!(show_duration(it.broker.interest_grace))),
-        ("interest.rules", |it| json!(it.broker.interest_rules)),
-        ("zone", |it| json!(it.broker.zone)),
-        ("dlq_rule", |it| json!(it.broker.dead_letter_rules)),
-        ("user_limits", |it| json!(it.broker.user_limits)),
-        ("log.level", |it| json!(it.log.level)),
-        ("tls", |it| table(it, "tls")),
-        ("ldap or oauth", |it| json!([table(it, "ldap"), table(it, "oauth")])),
-    ];
-    let change = |(setting, read): (&str, Read)| Change {
-        setting: setting.to_owned(),
-        from: read(from),
-        to: read(to),
-    };
-    // The tables have no secrets.
     let secrets: [(&str, ReadSecret); 2] = [
         ("ldap.bind_password", |it| it.ldap.as_ref()?.secret.as_ref()),
         ("oauth.client_secret", |it| it.oauth.as_ref()?.secret.as_ref()),
@@ -276,7 +238,7 @@ pub(crate) fn changed_settings(from: &Config, to: &Config) -> Vec<Change> {
         let (old, new) = (read(from)?, read(to).filter(|it| !is_placeholder(it))?);
         (old != new && old.read().ok() != new.read().ok()).then(|| new_secret(setting.to_owned()))
     });
-    settings.into_iter().map(change).filter(|it| it.from != it.to).chain(new_secrets).collect()
+    from.live_changes(to).into_iter().chain(new_secrets).collect()
 }
 
 fn new_secret(setting: String) -> Change {

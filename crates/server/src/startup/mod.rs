@@ -9,4 +9,5 @@ pub(crate) mod lost;
 pub(crate) mod offline;
 pub(crate) mod starting;
 pub(crate) mod storage;
+pub(crate) mod sync;
 pub(crate) mod upgrade;

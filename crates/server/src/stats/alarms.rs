@@ -235,7 +235,7 @@ fn of_member(view: &crate::cluster::MemberView, now: WallMs) -> impl Iterator<It
         code: "MEMBER_FILE_DIFFERS".into(),
         severity: Severity::Warn,
         what: format!("The file of member {member} differs from the cluster in {}", all.join(", ")),
-        why: "The cluster's settings count. 'postroad config reload' replaces them by the file's.".to_owned(),
+        why: "A changed file applies once all members have started with it. 'postroad config reload' applies the leader's now.".to_owned(),
         ..alarm
     });
     damaged.into_iter().chain(miscounts).chain(twice).chain(differs)

@@ -54,7 +54,7 @@ const SENTENCES: &[(&str, Sentence)] = &[
     ("CERTIFICATE_UNUSABLE", |(count, _), _| {
         counted(count, "new certificate", "new certificates", "can't be used.")
     }),
-    ("MEMBER_FILE_DIFFERS", |_, _| "The leader's file differs from the cluster's settings.".to_owned()),
+    ("MEMBER_FILE_DIFFERS", |_, _| "A member's file differs from the cluster's settings.".to_owned()),
     ("CLIENT_STUCK", |(count, _), _| counted(count, "client stands", "clients stand", "still.")),
     ("MESSAGES_REFUSED", |(count, _), _| counted(count, "store refuses", "stores refuse", "messages.")),
     ("LINK_WARNED", |(count, _), _| counted(count, "link has", "links have", "a warning.")),

@@ -78,6 +78,7 @@ fn store(engine: &mut Engine, key: LinkKey, Hello { id, generation, .. }: &Hello
     }
     let record =
         Record::GenerationMet { link: link.name.to_string(), id: *id, generation: generation.clone() };
+    engine.state().want_level(record.level());
     if record.level() <= engine.level() {
         engine.storage().record(record, true);
     }

@@ -73,7 +73,8 @@ impl DrainCommand {
         let Make::Activemq { from, from_user, queue, neighbour, scheduler_dir, api } = self.make;
         let old = Old::new(
             &from,
-            from_user.map(|user| (user, std::env::var("ACTIVEMQ_PASSWORD").unwrap_or_default())),
+            from_user
+                .map(|user| (user, postroad_text::secret_variable("ACTIVEMQ_PASSWORD").unwrap_or_default())),
         )?;
         let api = api.connect()?;
         api.get(&Path::of("status"))?;

@@ -73,7 +73,7 @@ pub(super) fn write(text: &mut String) {
     add(text, format_args!("{INTRODUCTION}{COLUMNS}{BEFORE_TABLES}"));
     for section in sections() {
         heading(section.header, &section.about, text);
-        for Setting { field, computed_default, needs_restart } in section.settings {
+        for Setting { field, computed_default, needs_restart, .. } in section.settings {
             let default = computed_default.unwrap_or_else(|| default(&field));
             row(&field.name, &field, &default, if needs_restart { "restart" } else { "live" }, text);
         }

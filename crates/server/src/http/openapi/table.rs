@@ -146,7 +146,9 @@ fn of_broker(method: &str, path: &[&str], types: &mut Types) -> Option<Shape> {
         (_, ["config", "diff"]) => {
             answers(types.of::<ConfigDiff>()).query::<crate::http::configuration::DiffParams>()
         }
-        (_, ["config", "reload"]) => answers(types.of::<Reload>()).query::<ChangeParams>(),
+        (_, ["config", "reload"]) => {
+            answers(types.of::<Reload>()).query::<crate::http::configuration::ReloadParams>()
+        }
         (_, ["config", "export"]) => answers(object(&[("text", "string")])),
         (_, ["inherited", ..]) => answers(types.of::<postroad_api::InheritedSettings>()),
         (_, ["backups", _, "segments", _]) => answers(Value::Null).query::<backups::ReadParams>(),

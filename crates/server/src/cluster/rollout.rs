@@ -1,0 +1,162 @@
+//! Applies a changed configuration file once all members have started with it, as a single broker does at its start (MEM-7).
+//!
+//! Each member tells the others the fingerprint of the file with which it started, and the cluster records that of the file which
+//! it applied last. A reload overrules the files with which the running members started, so they count again only after a restart.
+
+use crate::ServeError;
+use crate::auth::company::Providers;
+use crate::auth::login::read_password;
+use crate::auth::passwords::{Code as PasswordCode, ROUNDS};
+use crate::cluster::duplicates::Process;
+use crate::cluster::{Amendment, MemberGate, MemberInfo, Transport};
+use aws_lc_rs::{digest, pbkdf2};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use postroad_api::Reload;
+use postroad_cluster::MemberId;
+use postroad_config::Config;
+use postroad_model::id::BrokerId;
+use postroad_model::refusal::Code;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use std::collections::BTreeMap;
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
+
+/// How often a leader compares the members' files.
+const INTERVAL: Duration = Duration::from_millis(200);
+
+/// How long the member that completes a rollout is not ready at most.
+const APPLY_WITHIN: Duration = Duration::from_secs(10);
+
+/// A digest of each part of a file that the members share, by the part's name. Empty for a member without a file.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Fingerprint(BTreeMap<String, String>);
+
+impl Fingerprint {
+    /// Reads the secrets that the file names. New ones take as long as hashing one password.
+    pub(crate) fn of(config: &Config, salt: BrokerId) -> Result<Self, ServeError> {
+        if config.file.is_none() {
+            return Ok(Self::default());
+        }
+        let mut users = BTreeMap::new();
+        for user in &config.users {
+            let password = match user.password_hash() {
+                Some(hash) => Some(hash.to_owned()),
+                None => read_password(user)?,
+            };
+            users.insert(&user.name, json!([password, user.certificate, user.groups, user.speaks_for()]));
+        }
+        let has_secrets = !users.is_empty() || config.has_company_logins();
+        let logins = json!([users, Providers::read(config)?]).to_string();
+
+        let written = config.definitions.iter().map(|defined| &defined.written);
+        let definitions: BTreeMap<_, _> = written.map(|it| (it.noun.named(&it.name), &it.settings)).collect();
+        let broker = super::common::shared(config, "");
+        let settings =
+            json!([broker, config.dead_letters, config.cluster.replication, config.cluster.on_standby_loss]);
+        let digest = |text: String| STANDARD.encode(digest::digest(&digest::SHA256, text.as_bytes()));
+        let parts = [
+            ("definitions", digest(json!([definitions, config.broker.defaults]).to_string())),
+            ("settings", digest(settings.to_string())),
+            ("users or secrets", if has_secrets { slow_digest(&logins, salt) } else { String::new() }),
+        ];
+        Ok(Self(parts.map(|(part, digest)| (part.to_owned(), digest)).into()))
+    }
+
+    /// The parts in which this file differs from another one.
+    fn differences(&self, other: &Self) -> Vec<String> {
+        let differing =
+            self.0.iter().filter(|(part, digest)| other.0.get(*part).is_some_and(|it| it != *digest));
+        differing.map(|(part, _)| part.clone()).collect()
+    }
+}
+
+/// The digest of a text with secrets. It is stored, so guessing a password from it must be as slow as from a stored hash.
+fn slow_digest(text: &str, salt: BrokerId) -> String {
+    // A leader meets the secrets of its start again at each reload.
+    static LATEST: Mutex<Option<(BrokerId, PasswordCode, [u8; 32])>> = Mutex::new(None);
+    let mut latest = LATEST.lock().unwrap_or_else(PoisonError::into_inner);
+    latest.take_if(|(known_salt, code, _)| *known_salt != salt || !code.is(text));
+    let (_, _, hashed) = latest.get_or_insert_with(|| {
+        let mut hashed = [0; 32];
+        pbkdf2::derive(pbkdf2::PBKDF2_HMAC_SHA256, ROUNDS, &salt.0, text.as_bytes(), &mut hashed);
+        (salt, PasswordCode::of(text), hashed)
+    });
+    STANDARD.encode(hashed)
+}
+
+/// The file that the cluster applied last. It is empty after a leader before 0.5 has changed the shared state.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct AppliedFile {
+    pub(super) fingerprint: Fingerprint,
+    /// The members' processes at that time.
+    pub(super) overruled: Vec<Process>,
+}
+
+impl Transport {
+    fn latest_info(&self, member: MemberId) -> Option<MemberInfo> {
+        if member == self.me() { Some(self.info().clone()) } else { self.info_of(member) }
+    }
+
+    /// The file with which a member started, unless the cluster has applied one since.
+    fn proposal_of(&self, member: MemberId) -> Option<Fingerprint> {
+        let info = self.latest_info(member)?;
+        let is_overruled = self.common().file.overruled.contains(&info.process);
+        Some(info.file).filter(|file| !file.0.is_empty() && !is_overruled)
+    }
+
+    /// The parts in which the file with which a member started differs from the cluster's, or else from this member's.
+    pub(super) fn file_differences(&self, member: MemberId) -> Vec<String> {
+        let common = self.common();
+        let applied = &common.file.fingerprint;
+        let reference = if applied.0.is_empty() { &self.info().file } else { applied };
+        self.proposal_of(member).map(|file| file.differences(reference)).unwrap_or_default()
+    }
+
+    /// Whether this member may be the last one of a rollout that is not applied yet. It is not ready
+    /// then, so the end of a rolling restart means that the change is in force.
+    pub(super) fn awaits_rollout(&self) -> bool {
+        let own = &self.info().file;
+        let may_agree =
+            |member| self.latest_info(member).is_none() || self.proposal_of(member).as_ref() == Some(own);
+        self.uptime() < APPLY_WITHIN
+            && *own != self.common().file.fingerprint
+            && self.addresses().into_keys().all(may_agree)
+    }
+
+    /// Whether all members run, and have started with one file that the cluster has not applied.
+    fn has_agreed_file(&self) -> bool {
+        let own = &self.info().file;
+        let agrees = |member| self.reaches(member) && self.proposal_of(member).as_ref() == Some(own);
+        let members = self.addresses();
+        *own != self.common().file.fingerprint && !members.is_empty() && members.into_keys().all(agrees)
+    }
+}
+
+impl MemberGate {
+    /// Waits until all members have started with the same changed file, and returns its fingerprint.
+    pub(crate) async fn agreed_file(&self) -> &Fingerprint {
+        while !self.transport().has_agreed_file() {
+            tokio::time::sleep(INTERVAL).await;
+        }
+        &self.transport().info().file
+    }
+
+    /// Records that the leader has applied a file, unless it has to try again because the cluster could store nothing.
+    pub(crate) async fn note_applied(
+        &self,
+        fingerprint: Fingerprint,
+        outcome: &Reload,
+    ) -> Result<(), String> {
+        let transport = self.transport();
+        let is_postponed = outcome.refused.iter().any(|it| it.code == Code::DiskFull.as_str());
+        if is_postponed || fingerprint == transport.common().file.fingerprint {
+            return Ok(());
+        }
+        let infos = transport.addresses().into_keys().filter_map(|member| transport.latest_info(member));
+        let applied = AppliedFile { fingerprint, overruled: infos.map(|info| info.process).collect() };
+        let amended = self.amend(Amendment::File(applied)).await;
+        amended.ok_or_else(|| "the members have not confirmed the new file: reload again".to_owned())
+    }
+}

@@ -1,0 +1,199 @@
+"""The file decides: `config reload --sync`, `changes = "refuse"`, rollouts in a cluster, and when the record level rises."""
+
+import pathlib
+import tomllib
+
+import pytest
+
+from harness import Cluster, Refused, eventually, proves, sites
+from harness.cluster import FAILOVER_S
+from test_config_drift import KINDS, SAME, Site
+
+FILE = '[[queue]]\nname = "jobs"\ncapacity = 5\n[[channel]]\nname = "c"\n[[join]]\nname = "j"\nsource = "c"\ndestination = "jobs"\n'
+
+
+def names(things):
+    return sorted(thing["name"] for thing in things)
+
+
+def test_sync_undoes_any_run_time_changes_as_its_dry_run_says(make_broker):
+    site = Site(make_broker, seed=0)
+    keys = sorted((kind, key) for kind in KINDS for key in site.keys(kind))
+    site.random.shuffle(keys)
+    for kind, key in keys[:12]:
+        site.edit(kind, key)
+    site.reload()
+    api = site.broker.api
+    site.broker.config.write_text(api.must("GET", "config", "export")["text"])
+    site.reload()
+    for kind, key in keys[:90]:
+        site.command(kind, key)
+    assert len(api.must("GET", "config", "diff")["items"]) > 10
+    plan = api.must("POST", "config", "reload", query="?sync=true&discard=true&dry_run=true")
+    done = api.must("POST", "config", "reload", query="?sync=true&discard=true")
+    assert [names(plan[part]) for part in ("created", "deleted")] == [names(done[part]) for part in ("created", "deleted")]
+    # Some settings are fixed when a definition is created.
+    fixed = set(names(done["refused"]))
+    assert all("can't change" in it["message"] for it in done["refused"]), done["refused"]
+    assert set(names(api.must("GET", "config", "diff")["items"])) <= fixed
+    proves("CFG-10")
+
+
+def test_sync_discards_messages_only_with_a_flag(make_broker):
+    broker = make_broker(FILE)
+    broker.queues("empty", "full")
+    broker.api.must("DELETE", "joins", "j")
+    broker.connect().sender("full").send("kept", durable=True)
+    for words in (["--dry-run"], []):
+        done = broker.cli("config", "reload", "--sync", *words)
+        assert done.returncode == 1 and "queue full can't be applied" in done.stdout and "--discard" in done.stdout
+        assert (broker.api.call("GET", "queues", "empty").status, broker.depth("full", "queues")) == (200 if words else 404, 1)
+    assert broker.cli("config", "reload", "--sync", "--discard").returncode == 0
+    assert broker.cli("config", "diff").stdout.strip() == SAME
+
+
+@pytest.mark.compatibility("0.3")
+def test_with_refuse_the_file_wins_but_evicts_nothing_and_resumes_no_join(make_broker):
+    config = FILE + '[[queue]]\nname = "ring"\ncapacity = 1\nhonour_capacity = false\n[[queue]]\nname = "gone"\n'
+    broker = make_broker(config)
+    for queue in ("jobs", "ring"):
+        broker.api.must("PATCH", "queues", queue, body={"capacity": 9})
+    broker.api.must("DELETE", "queues", "gone")
+    broker.connect().sender("ring").send_all(range(3), durable=True)
+    assert broker.cli("join", "pause", "j").returncode == 0
+    broker.configure(config, broker='changes = "refuse"')
+    broker.restart()
+    assert [broker.show("queues", "jobs")["capacity"], broker.depth("gone", "queues"), broker.depth("ring", "queues")] == [5, 0, 3]
+    assert broker.show_join("j")["enabled"] is False
+
+
+def test_create_gives_the_same_queue_after_auto_creation(make_broker):
+    broker = make_broker('[defaults.queue]\nttl = "1h"\ncapacity = 7\n[[policy]]\nqueue = ">"\nmax_delivery_attempts = 3', auto_create=True)
+    broker.connect().sender("used").send("kept")
+    shown = []
+    for name in ("used", "fresh"):
+        assert broker.cli("queue", "create", name, "--capacity", "9").returncode == 0
+        queue = broker.show("queues", name)
+        shown.append({key: queue[key] for key in ["made_by", "sources", *queue["sources"]] if key in queue})
+    assert shown[0] == shown[1] and broker.depth("used", "queues") == 1
+
+
+def test_secrets_and_includes_come_from_variables(make_broker, monkeypatch):
+    for name, value in {"STAGE": "prod", "SECRET": "word\n", "POSTROAD_USER": "a", "POSTROAD_PASSWORD": "word\r\n"}.items():
+        monkeypatch.setenv(name, value)
+    broker = make_broker('[[user]]\nname = "a"\npassword_env = "SECRET"', start=False)
+    broker.config.write_text('expand_env = true\ninclude = ["${STAGE}-*.toml"]\n' + broker.config.read_text())
+    (broker.folder / "prod-users.toml").write_text('[[user]]\nname = "b"\npassword = "${SECRET}"')
+    assert broker.start().cli("status").returncode == 0
+    for user in "ab":
+        broker.api.login = (user, "word")
+        broker.api.must("GET", "status")
+
+
+def differing(c):
+    return [bool(c.shown(member).get("file_differs")) for member in c.members]
+
+
+def test_a_changed_file_applies_once_all_members_have_started_with_it(make_broker):
+    c = Cluster(lambda words: make_broker(FILE, words))
+    first = c.members[0]
+    for number, member in enumerate(c.members):
+        assert first.api.call("GET", "queues", "new").status == 404
+        eventually(lambda: differing(c), [it < number for it in range(3)], FAILOVER_S)
+        member.configure(FILE + '[[queue]]\nname = "new"\n[cluster]\nreplication = "async"', broker='max_message_size = "1KiB"')
+        member.restart("stop")
+        if number < 2:
+            c.await_whole()
+
+    def is_applied():
+        try:
+            c.leader().connect().sender("new").send("x" * 2000)
+        except (Refused, OSError) as refusal:
+            return "size" in str(refusal).lower()
+        return False
+
+    eventually(is_applied, True, FAILOVER_S)
+    eventually(lambda: differing(c), [False] * 3, FAILOVER_S)
+
+    # A reload is the later change, also after a failover to a member that started before it.
+    leader, other = c.leader(), c.followers()[0]
+    leader.configure(FILE.replace("capacity = 5", "capacity = 6"), broker='max_message_size = "1KiB"')
+    leader.api.must("POST", "config", "reload")
+    c.hand_over(other)
+    assert other.show("queues", "jobs")["capacity"] == 6
+    proves("MEM-15")
+
+
+def test_a_founder_confirms_nothing_until_enough_members_vote(make_broker):
+    config = FILE + "[cluster]\nmin_voters = 2"
+    first = make_broker(config, start=False)
+    first.launch()
+    eventually(lambda: "serving HTTP" in first.tail())
+    assert not first.ready()
+    assert "min_voters" in first.cli("send", "jobs", "alone").stderr
+    Cluster(lambda words: make_broker(config, words), [first])
+    eventually(first.ready)
+    assert first.cli("send", "jobs", "replicated").returncode == 0 and first.depth("jobs", "queues") == 1
+    proves("MEM-16")
+
+
+def test_diff_and_export_follow_the_replication_of_a_cluster(make_broker):
+    c = Cluster(lambda words: make_broker(arguments=words))
+    leader = c.leader()
+    leader.configure('[cluster]\nreplication = "sync"\non_standby_loss = "alarm"')
+    changes = leader.api.must("GET", "config", "diff")["settings"]
+    assert [it["setting"] for it in changes] == ["cluster.on_standby_loss", "cluster.replication"]
+    leader.api.must("POST", "config", "reload")
+    assert tomllib.loads(leader.cli("config", "export").stdout)["cluster"] == {"replication": "sync", "on_standby_loss": "alarm"}
+
+
+def raise_compatibility(broker):
+    broker.configure(broker='compatibility = "0.4"')
+    broker.restart()
+
+
+USES_OF_LEVEL_3 = {
+    "compatibility": raise_compatibility,
+    "reload": lambda broker: broker.api.must("POST", "config", "reload"),
+    "setting": lambda broker: broker.queues("closed", put=False),
+    "template": lambda broker: broker.api.must("PUT", "templates", "t", body={"max_bytes": "1MiB"}),
+    "selector": lambda broker: broker.connect("reader").receiver(
+        "news", capability="topic", name="s", durable=True, selector="JMSDestination = 'topic://news'"),
+}
+
+
+@pytest.mark.compatibility("unset")
+@pytest.mark.parametrize("use", USES_OF_LEVEL_3)
+def test_the_record_level_rises_only_when_something_needs_it(make_broker, use):
+    def oldest():
+        return broker.api.must("GET", "status")["oldest_release"]
+
+    broker = make_broker(name="B", start=False)
+    sites.unpack(pathlib.Path(__file__).parent / "releases/6809fde4/b-stopped.tar.gz", broker.folder)
+    broker.start().queues("plain")
+    broker.connect().sender("plain").send("x", durable=True)
+    broker.restart().configure('[[policy]]\nqueue = "plain"\nmax_delivery_attempts = 3')
+    assert broker.api.must("POST", "config", "reload", query="?dry_run=true")["refused"] == []
+    assert oldest() == "0.3"
+    USES_OF_LEVEL_3[use](broker)
+    assert oldest() == "0.4"
+    broker.configure()
+    broker.restart()
+    assert oldest() == "0.4"
+    proves("CFG-11")
+
+
+def test_sync_deletes_users_but_nothing_that_the_caller_is_denied(make_broker):
+    deny = '[[authority]]\nwho = "user:ops"\nqueue = "hr.>"\ndeny = ["manage"]\n[[authority]]\nwho = "user:ops"\nallow = ["manage", "view"]\n'
+    users = '[[user]]\nname = "root"\npassword = "p"\n[[user]]\nname = "ops"\npassword = "p"\ngroups = []\n'
+    broker = make_broker(users + deny)
+    broker.api.login = ("root", "p")
+    broker.queues("hr.pay")
+    password = broker.api.must("PUT", "users", "app", body={"groups": ["admin"]})["password"]
+    broker.api.login = ("ops", "p")
+    refused = broker.api.must("POST", "config", "reload", query="?sync=true")["refused"]
+    assert ("hr.pay", "NOT_AUTHORIZED") in [(it["name"], it["code"]) for it in refused]
+    broker.api.login = ("root", "p")
+    assert "hr.pay" in names(broker.api.must("POST", "config", "reload", query="?sync=true")["deleted"])
+    broker.api.login = ("app", password)
+    assert broker.api.call("GET", "status").status == 401
