@@ -1,5 +1,5 @@
 image:
-  # Where you pushed the image of packaging/Containerfile.
+  # The chart of a release names its image. Otherwise: where you pushed the image of packaging/Containerfile.
   repository: postroad
   # The default is the chart's appVersion.
   tag: ""
@@ -8,7 +8,8 @@ image:
 # Unique in your network of brokers. The default is the name of the release.
 brokerName: ""
 
-# 1: a single broker. 3: a cluster, which survives the loss of one pod or volume.
+# 1: a single broker. 3: a cluster, which survives the loss of one pod or volume. 5 survive the loss of two.
+# Before you lower it, remove the members: see "Kubernetes" in the manual.
 replicas: 1
 
 cluster:
@@ -52,7 +53,7 @@ compatibility: ""
 # Further keys of the table [broker].
 brokerConfig: ""
 
-# Further tables of postroad.toml: queues, channels, joins, links, users, traces. A change restarts the broker.
+# Further tables of postroad.toml: queues, channels, joins, links, users, traces. A change restarts the pods, and applies once all have restarted.
 config: ""
 
 # Environment variables of the broker, as in a container's specification. `password_env` in `config` reads a secret from one.

@@ -20,7 +20,8 @@ spec:
     metadata:
       labels: {{- include "postroad.labels" . | nindent 8 }}
       annotations:
-        checksum/config: {{ include (print .Template.BasePath "/config.yaml") . | sha256sum }}
+        # Only a pod with an empty volume uses `join`, so scaling restarts no member.
+        checksum/config: {{ regexReplaceAll "(?m)^ *join = \\[\".*$" (include (print .Template.BasePath "/config.yaml") .) "" | sha256sum }}
         {{- with .Values.podAnnotations }}{{ toYaml . | nindent 8 }}{{ end }}
     spec:
       automountServiceAccountToken: false
@@ -59,6 +60,11 @@ spec:
             (dict "name" "POSTROAD_ADVERTISE" "value" (printf "$(POD_NAME).%s:8161" (include "postroad.domain" .)))
             (dict "name" "POSTROAD_USER" "value" "admin")
             (dict "name" "POSTROAD_PASSWORD" "valueFrom" (dict "secretKeyRef" (dict "name" .Values.passwordSecret "key" "admin"))) }}
+          {{- /* For commands that are run with `kubectl exec`. */}}
+          {{- $own = append $own (dict "name" "POSTROAD_URL" "value" (printf "%s://$(POSTROAD_ADVERTISE)" (lower $scheme))) }}
+          {{- if .Values.tls.enabled }}
+          {{- $own = append $own (dict "name" "POSTROAD_CA" "value" (printf "/etc/postroad/tls/%s" .Values.tls.caKey)) }}
+          {{- end }}
           {{- $env = concat $own $env }}
           {{- end }}
           env: {{ toJson $env }}

@@ -33,6 +33,9 @@ data:
     [cluster]
     join = {{ concat $members .Values.cluster.join | toJson }}
     bootstrap = {{ empty .Values.cluster.join }}
+    {{- if and (ge (int .Values.replicas) 3) (not (contains "min_voters" .Values.cluster.config)) }}
+    min_voters = 2
+    {{- end }}
     {{- with .Values.cluster.site }}
     site = {{ . | quote }}
     {{- end }}
