@@ -1,34 +1,71 @@
 name: packages
 on:
   push: { tags: ["v*"] }
-  pull_request: { paths: ["packaging/**", "docs/**"] }
+  pull_request: { paths: ["packaging/**", ".github/workflows/packages.yml"] }
   workflow_dispatch:
 permissions: { contents: read }
 
 jobs:
   packages:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 60
+    strategy:
+      matrix:
+        include:
+          - { architecture: amd64, runner: ubuntu-24.04 }
+          - { architecture: arm64, runner: ubuntu-24.04-arm }
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 90
     steps:
       - uses: actions/checkout@v5
         with: { persist-credentials: false }
-      - run: rustup default 1.95 && cargo install mdbook --locked
-      - run: sudo apt-get update && sudo apt-get install -y --no-install-recommends nginx prometheus
-      - run: cargo build --release --locked
-      - run: packaging/build-deb && sudo packaging/test-deb target/postroad_*.deb
-      - run: cargo xtask mqi target/mqi && packaging/build-mqi-deb target/mqi
-      - run: packaging/check target/release/postroad && helm package packaging/helm/postroad --destination target
-      - run: python3 -m venv target/python && target/python/bin/pip install -r interop/python/requirements.txt
-      - run: cargo build --release --locked --package postroad-testkit
-      - run: POSTROAD_BIN=$PWD/target/release/postroad target/python/bin/pytest interop/python/with_servers.py
-      - run: packaging/build-site
+      - run: rustup default 1.95 && cargo build --release --locked && mkdir target/dist
+      - run: packaging/build-archive target/release/postroad target/dist && sudo packaging/test-archive target/dist/*.tar.gz
+      - run: packaging/build-deb target/release/postroad target/dist && sudo packaging/test-deb target/dist/postroad_*.deb
+      - run: cargo xtask mqi target/mqi && packaging/build-mqi-deb target/mqi target/dist
       - run: sudo --preserve-env=HOME env "PATH=$PATH" packaging/test-image target/release/postroad
       - run: docker build -t postroad -f packaging/Containerfile . && docker run --rm postroad --version
+      - run: docker save --output target/image-${{ matrix.architecture }}.tar postroad
       - uses: actions/upload-artifact@v4
-        with:
-          name: packages
-          path: |
-            target/postroad_*.deb
-            target/postroad-mqi_*.deb
-            target/postroad-*.tgz
-            target/site
+        with: { name: "dist-${{ matrix.architecture }}", path: target/dist }
+      - uses: actions/upload-artifact@v4
+        with: { name: "image-${{ matrix.architecture }}", path: target/image-*.tar }
+
+  macos:
+    runs-on: macos-15
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v5
+        with: { persist-credentials: false, fetch-depth: 0 }
+      - run: rustup default 1.95 && packaging/test-install
+
+  release:
+    if: github.event_name == 'push'
+    needs: packages
+    runs-on: ubuntu-24.04
+    timeout-minutes: 20
+    permissions: { contents: write, packages: write }
+    env:
+      GH_TOKEN: ${{ github.token }}
+    steps:
+      - uses: actions/checkout@v5
+        with: { persist-credentials: false }
+      - uses: actions/download-artifact@v4
+        with: { pattern: dist-*, path: target/dist, merge-multiple: true }
+      - uses: actions/download-artifact@v4
+        with: { pattern: image-*, path: target, merge-multiple: true }
+      # Registries take only lower-case names.
+      - run: echo "IMAGE=ghcr.io/${GITHUB_REPOSITORY,,}" >> "$GITHUB_ENV" && echo "VERSION=${GITHUB_REF_NAME#v}" >> "$GITHUB_ENV"
+      - run: packaging/finish-release "$GITHUB_REF_NAME" "$IMAGE" target/dist
+      - name: Publish the image
+        run: |
+          docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<< "$GH_TOKEN"
+          for architecture in amd64 arm64; do
+            docker load --input "target/image-$architecture.tar"
+            docker tag postroad "$IMAGE:$VERSION-$architecture"
+            docker push "$IMAGE:$VERSION-$architecture"
+          done
+          docker buildx imagetools create --tag "$IMAGE:$VERSION" "$IMAGE:$VERSION-amd64" "$IMAGE:$VERSION-arm64"
+      - name: Publish the chart
+        run: |
+          helm registry login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<< "$GH_TOKEN"
+          helm push "target/dist/postroad-$VERSION.tgz" "oci://${IMAGE%/*}/charts"
+      - run: gh release create "$GITHUB_REF_NAME" --verify-tag --notes-file target/dist/NOTES.md target/dist/postroad* target/dist/SHA256SUMS

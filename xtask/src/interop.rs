@@ -282,7 +282,7 @@ impl Suites {
     }
 
     /// The command that runs the tests of a folder, one after the other. What they need is installed first.
-    fn pytest(&self, folder: &str) -> Result<Command, String> {
+    pub(crate) fn pytest(&self, folder: &str) -> Result<Command, String> {
         let test = ["-m", "pytest", "-q", "-p", "no:cacheprovider", "-o", "console_output_style=count"];
         let mut pytest = self.command(self.python_program()?, folder, &test);
         pytest.args(["-o", "tmp_path_retention_policy=failed"]).env("PYTHONDONTWRITEBYTECODE", "1");

@@ -10,6 +10,7 @@
 mod activemq;
 mod bench;
 mod ci;
+mod deployment;
 mod fuzz;
 mod instructions;
 mod interop;

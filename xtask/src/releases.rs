@@ -62,6 +62,8 @@ impl Release {
         beside.env("POSTROAD_BEFORE_VERSION", self.version);
         // These tests are about members that know no standby sites.
         beside.args((self.version < "0.4").then_some("long_standby_upgrade.py"));
+        // The data of 0.2 is converted at the first start.
+        beside.args((self.version > "0.2").then_some("long_rollback.py"));
         report.suite(&format!("beside release {}", self.version), Runner::Pytest, &mut beside)
     }
 

@@ -3,7 +3,7 @@
 use crate::interop::{self, Part};
 use crate::report::Report;
 use crate::workspace::Workspace;
-use crate::{activemq, fuzz, instructions, lint, releases, rust, sim, soak, tidy};
+use crate::{activemq, deployment, fuzz, instructions, lint, releases, rust, sim, soak, tidy};
 
 /// A group of stages. Tiers run in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -116,6 +116,8 @@ fn add_long(stages: &mut Stages) {
     stages.add("instructions", |workspace, report| instructions::run(workspace, &[], report));
     stages.add("bridges", interop::bridges);
     stages.add("active directory", interop::active_directory);
+    stages.add("kubernetes", deployment::kubernetes);
+    stages.add("packages", deployment::packages);
     stages.add("mixed networks", |workspace, report| interop::neighbours(workspace, "long", report));
     stages.add("long mqi", |workspace, report| interop::mqi(workspace, &["-mlong".into()], report));
     stages.add("many queues", interop::many_queues);

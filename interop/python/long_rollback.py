@@ -1,0 +1,100 @@
+"""From the release in `POSTROAD_BEFORE` to this build and back, under load: nothing is lost, and no backup is restored."""
+
+import contextlib
+
+import pytest
+
+from harness import Cluster, eventually, proves
+from harness.broker import BEFORE, BEFORE_VERSION, BINARY
+from harness.cluster import FAILOVER_S
+from test_cluster_upgrade import Producer
+
+pytestmark = pytest.mark.compatibility("unset")
+
+QUEUE = '[[queue]]\nname = "q"\npublisher_dedupe = "message-id"\n'
+
+
+@pytest.fixture
+def make_old(make_broker):
+    """Starts the earlier release. Frequent checkpoints make each binary read those of the other."""
+    def make(arguments=(), **options):
+        broker = make_broker(QUEUE, arguments, start=False, **options)
+        broker.config.write_text(broker.config.read_text().replace('"8MiB"', '"1MiB"\ncheckpoint_every = "1MiB"'))
+        broker.program = BEFORE
+        return broker.start()
+
+    return make
+
+
+@contextlib.contextmanager
+def load(*brokers):
+    producer = Producer(brokers)
+    producer.start()
+    try:
+        yield producer
+        producer.await_more()
+    finally:
+        producer.ends.set()
+        producer.join()
+
+
+def there_and_back(brokers, producer, how, settle):
+    for program in (BINARY, BEFORE):
+        for broker in brokers:
+            producer.await_more()
+            # `restart` would close the producer's socket from this thread.
+            getattr(broker, how)()
+            broker.program = program
+            broker.start()
+            settle(broker)
+        if program == BINARY:
+            assert {broker.api.must("GET", "status")["oldest_release"] for broker in brokers} == {BEFORE_VERSION}
+
+
+def assert_all_arrive(broker, producer):
+    """The message that was in flight at the end may be stored without its confirmation."""
+    receiver = broker.connect().receiver("q")
+    assert [int(body.strip()) for body in receiver.accept(producer.confirmed)] == list(range(producer.confirmed))
+    assert [int(message.body.strip()) for message in receiver.drain()] in ([], [producer.confirmed])
+
+
+@pytest.mark.parametrize("how", ["stop", "kill"])
+def test_a_single_broker(make_old, how):
+    broker = make_old()
+    with load(broker) as producer:
+        there_and_back([broker], producer, how, lambda _: None)
+    assert_all_arrive(broker, producer)
+    proves("CFG-11")
+
+
+@pytest.mark.parametrize("how", ["stop", "kill"])
+def test_two_linked_brokers(make_old, how):
+    a, b = make_old(name="A"), make_old(name="B")
+    a.link(b, static=[{"kind": "queue", "match": "q"}])
+    with load(a) as producer:
+        there_and_back([a, b], producer, how, lambda _: eventually(lambda: a.link_state("B"), "running"))
+    eventually(lambda: b.depth("q", "queues") >= producer.confirmed)
+    assert_all_arrive(b, producer)
+
+
+def test_a_cluster(make_old):
+    c = Cluster(make_old)
+    with load(*c.members) as producer:
+        there_and_back(c.members, producer, "stop", lambda member: eventually(lambda: c.shown(member).get("reached"), True, FAILOVER_S))
+    c.await_whole()
+    assert not any(member["differs"] for member in c.listed())
+    assert_all_arrive(c.leader(), producer)
+
+
+if BEFORE_VERSION == "0.4":
+
+    def test_a_leader_of_0_4_has_the_compatibility_that_the_founder_only_remembered(make_broker, make_old):
+        founder = make_broker(QUEUE, broker='compatibility = "0.4"')
+        founder.configure(QUEUE)
+        founder.restart("stop")
+        c = Cluster(make_old, [founder])
+        for old in c.members[1:]:
+            c.hand_over(old)
+            assert old.api.must("GET", "status")["compatibility"] == "0.4"
+            c.hand_over(founder)
+            founder.api.must("POST", "config", "reload")
