@@ -184,7 +184,8 @@ def test_the_record_level_rises_only_when_something_needs_it(make_broker, use):
 
 
 def test_sync_deletes_users_but_nothing_that_the_caller_is_denied(make_broker):
-    deny = '[[authority]]\nwho = "user:ops"\nqueue = "hr.>"\ndeny = ["manage"]\n[[authority]]\nwho = "user:ops"\nallow = ["manage", "view"]\n'
+    deny = '[[authority]]\nwho = "user:ops"\nqueue = "hr.>"\ndeny = ["manage"]\n'
+    deny += '[[authority]]\nwho = "user:ops"\nallow = ["manage", "view"]\n'
     users = '[[user]]\nname = "root"\npassword = "p"\n[[user]]\nname = "ops"\npassword = "p"\ngroups = []\n'
     broker = make_broker(users + deny)
     broker.api.login = ("root", "p")
