@@ -1,7 +1,7 @@
 //! Compares and merges the process settings of two configurations, as [`reference`](crate::reference) declares them.
 
 use crate::Provider;
-use crate::config::{Config, Password};
+use crate::config::Config;
 use crate::reference::{Section, declared};
 use postroad_api::Change;
 use postroad_model::fields::{Members, held};
@@ -54,7 +54,8 @@ impl Config {
     /// All process settings as the broker uses them. `reference.toml` names the place of each.
     pub(crate) fn values(&self) -> Value {
         let proxy = self.proxy.as_ref().map(|it| {
-            let password = it.password.as_ref().map(Password::read).map(|read| read.ok());
+            let password =
+                it.password.as_ref().map(|password| password.read().map_err(|error| error.to_string()));
             json!({ "url": [it.host, it.port], "user": it.user, "password": password, "except": it.except })
         });
         json!({
