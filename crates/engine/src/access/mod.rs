@@ -8,7 +8,7 @@ pub(crate) mod audit;
 mod border;
 mod catalog;
 pub(crate) mod commands;
-mod company;
+pub(crate) mod company;
 pub(crate) mod limits;
 mod neighbours;
 pub(crate) mod redaction;
