@@ -291,7 +291,7 @@ impl Outgoing {
         let created = Some(Timestamp(now.cast_signed()));
         let mut properties =
             Properties { message_id: Some(id_of(id)), creation_time: created, ..Properties::default() };
-        let (mut application, mut annotations) = (Map::default(), Map::default());
+        let (mut application, mut annotations) = (Vec::new(), Map::default());
         for (name, value) in self.headers.into_iter().filter(|(_, value)| !value.is_null()) {
             let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
             let bad = || invalid(&name, format!("{name} can't be '{}'", shorten(&text)));
@@ -333,10 +333,11 @@ impl Outgoing {
                             .map_or_else(|| Amqp::Double(it.as_f64().unwrap_or_default()), Amqp::Long),
                         _ => Amqp::String(text),
                     };
-                    application.insert(Amqp::String(name), typed);
+                    application.push((Amqp::String(name), typed));
                 }
             }
         }
+        let application = Map::with_unique_keys(application);
         let body = match String::from_utf8(self.body) {
             Ok(text) => message::Body::Value(Amqp::String(text)),
             Err(error) => message::Body::Data(vec![error.into_bytes().into()]),

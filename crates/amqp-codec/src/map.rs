@@ -2,6 +2,7 @@
 
 use crate::symbol::Symbol;
 use crate::value::Value;
+use std::collections::BTreeMap;
 
 /// An AMQP map: entries in the order in which they were written (that order is part of the value, section 1.6.23).
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -14,13 +15,29 @@ impl Map {
         Self(Vec::new())
     }
 
+    /// The map that [`Self::insert`] would build from these entries, without its quadratic cost.
+    #[must_use]
+    pub fn with_unique_keys(entries: impl IntoIterator<Item = (Value, Value)>) -> Self {
+        let mut places = BTreeMap::new();
+        let mut unique: Vec<(Value, Value)> = Vec::new();
+        for (key, value) in entries {
+            let place = *places.entry(key.clone()).or_insert(unique.len());
+            match unique.get_mut(place) {
+                Some((_, earlier)) => *earlier = value,
+                None => unique.push((key, value)),
+            }
+        }
+        Self(unique)
+    }
+
     /// The value of the first entry whose key is a string or a symbol with this text.
     #[must_use]
     pub fn get(&self, key: &str) -> Option<&Value> {
         self.0.iter().find(|(k, _)| k.as_str() == Some(key)).map(|(_, value)| value)
     }
 
-    /// Sets the value of a key, in place if the key is there, else as the last entry.
+    /// Sets the value of a key, in place if the key is there, else as the last entry. It searches all entries: use
+    /// [`Self::with_unique_keys`] where a client chooses their number.
     pub fn insert(&mut self, key: impl Into<Value>, value: impl Into<Value>) {
         let (key, value) = (key.into(), value.into());
         match self.0.iter_mut().find(|(k, _)| *k == key) {

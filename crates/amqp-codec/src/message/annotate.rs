@@ -7,7 +7,7 @@ use crate::encode::{Encode, put_symbol};
 use crate::format;
 use crate::message::lookup::map_entries;
 use crate::writer::{Buffer, Compound};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Appends a message-annotations section: the entries of an `existing` section as they are encoded, except those with
 /// a key that is added, then the `added` entries in order. Keys must be ASCII. Nothing is written when there is no
@@ -136,11 +136,18 @@ where
     B: Buffer,
     I: IntoIterator<Item = (&'k str, V)> + Clone,
 {
+    // The broker adds a few keys to each delivery. Only many are worth an index.
+    const FEW: usize = 32;
     let Some(section) = existing else { return Ok(0) };
+    let keys = || added.clone().into_iter().map(|(key, _)| key);
+    let index: Option<BTreeSet<&str>> = keys().nth(FEW).map(|_| keys().collect());
+    let replaced = |key: &str| match &index {
+        Some(index) => index.contains(key),
+        None => keys().any(|new| new == key),
+    };
     let mut copied = 0;
     for entry in map_entries(section)? {
         let entry = entry?;
-        let replaced = |key: &str| added.clone().into_iter().any(|(new, _)| new == key);
         if !entry.key.as_str().is_some_and(replaced) {
             out.put(entry.raw);
             copied += 1;

@@ -104,7 +104,8 @@ fn encoded(sent: Sent, said: Members, compatibility: Compatibility) -> ApiResult
                 return Err(ApiError::bad_value("message", "properties", text));
             }
         };
-        properties.insert(AmqpValue::String(name), value);
+        // The names of a JSON object are unique.
+        properties.0.push((AmqpValue::String(name), value));
     }
     let header = Header {
         durable: sent.durable.unwrap_or(true),

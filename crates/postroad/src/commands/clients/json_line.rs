@@ -59,7 +59,7 @@ fn as_sent(mut message: Message) -> Message {
         .flat_map(Map::iter)
         .filter(|(key, _)| is_senders(key) || is_restored(key))
     {
-        annotations.insert(key.clone(), value.clone());
+        annotations.0.push((key.clone(), value.clone()));
     }
     Message {
         header: message.header.map(|header| Header { first_acquirer: false, delivery_count: 0, ..header }),
@@ -224,14 +224,16 @@ fn scalar<T: std::str::FromStr>(value: &Json, expected: &str) -> Result<T, Strin
 fn set_properties(message: &mut Message, value: Json, shown: &Json) -> Result<(), String> {
     let Json::Object(members) = value else { return Err("expected an object".into()) };
     let (old, mut new) = (message.application_properties.take().unwrap_or_default(), Map::new());
+    let old: std::collections::BTreeMap<_, _> =
+        old.0.iter().rev().map(|(key, value)| (key.as_str(), value)).collect();
     for (name, value) in members {
-        let value = match old.iter().find(|(key, _)| key.as_str() == Some(&name)) {
-            Some((_, old)) if is_same(&shown[&name], &value) => old.clone(),
-            Some((_, old)) => like(old, &value)
+        let value = match old.get(&Some(name.as_str())).copied() {
+            Some(old) if is_same(&shown[&name], &value) => old.clone(),
+            Some(old) => like(old, &value)
                 .ok_or_else(|| format!("property '{name}' keeps its type, and {value} does not fit it"))?,
             None => property(&name, value)?,
         };
-        new.insert(name.as_str(), value);
+        new.0.push((name.as_str().into(), value));
     }
     message.application_properties = Some(new).filter(|all| !all.is_empty());
     Ok(())
