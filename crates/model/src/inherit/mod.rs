@@ -21,6 +21,7 @@ use std::collections::{BTreeMap, BTreeSet};
 pub const NAME_PLACEHOLDER: &str = "{name}";
 /// The settings that name another destination.
 pub const OUTLETS: [&str; 3] = ["dead_event_store", "dead_letter_queue", "expiry_queue"];
+const HONOUR_CAPACITY: &str = "honour_capacity";
 /// The member of held settings that has their [`Inheritance`].
 pub const INHERITANCE: &str = "inheritance";
 
@@ -216,6 +217,15 @@ impl<'p> Rules<'p> {
             if inheritance.base == Base::BuiltIn { Members::new() } else { held(S::defaults(self.defaults)) };
         let (mut values, mut sources) = (held(current), BTreeMap::new());
         let mut peers = Members::new();
+        let honours_capacity = if inheritance.own.contains(HONOUR_CAPACITY) {
+            values.get(HONOUR_CAPACITY)
+        } else {
+            let of_policy = policies.iter().find_map(|policy| policy.settings.values.get(HONOUR_CAPACITY));
+            of_policy.or_else(|| defaults.get(HONOUR_CAPACITY))
+        };
+        // Such a limit would evict dead letters, or refuse them and leave them to the eviction of their source.
+        let limits_evict =
+            inheritance.base != Base::Transit && honours_capacity.is_some_and(|it| *it == false);
         for field in S::fields().iter().filter(|field| S::is_inheritable(&field.name)) {
             let setting = field.name.as_str();
             if inheritance.own.contains(setting) {
@@ -228,7 +238,9 @@ impl<'p> Rules<'p> {
             if !has_default && !FOR_CONSUMERS.contains(&setting) {
                 continue;
             }
-            let is_usable = |value: &Value| !(inheritance.is_protected && discards(setting, value));
+            let is_evicting = limits_evict && matches!(setting, "capacity" | "max_bytes");
+            let is_usable =
+                |value: &Value| !(inheritance.is_protected && (is_evicting || discards(setting, value)));
             let of_policy = policies.iter().find_map(|policy| {
                 let value =
                     expand(setting, policy.settings.values.get(setting).filter(|it| is_usable(it))?, name);
@@ -317,7 +329,7 @@ fn drop_contradiction(values: &mut Members, sources: &mut BTreeMap<&'static str,
 fn discards(setting: &str, value: &Value) -> bool {
     match setting {
         "ttl" | "expiry_default" | "expiry_max" | "expiry_min" => *value != 0,
-        "honour_capacity" => *value == false,
+        HONOUR_CAPACITY => *value == false,
         "type" => *value == "reliable" || *value == "transient",
         "retention" => *value == "interest",
         "publish_keys" => value.as_array().is_some_and(|keys| !keys.is_empty()),

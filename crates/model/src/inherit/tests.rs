@@ -76,10 +76,7 @@ fn a_protected_queue_inherits_nothing_that_discards_messages() {
     let rules = Rules { policies: &policies, defaults: &Defaults { queue, ..Defaults::default() } };
     let found: QueueSettings =
         rules.inherited("dead", &Inheritance { is_protected: true, ..Inheritance::default() }).settings;
-    assert_eq!(
-        found,
-        QueueSettings { capacity: 5, store_type: StoreType::Persistent, ..QueueSettings::default() }
-    );
+    assert_eq!(found, QueueSettings { store_type: StoreType::Persistent, ..QueueSettings::default() });
 }
 
 #[test]
