@@ -54,10 +54,10 @@ pub use states::{JoinState, LinkState};
 pub use topics::{Inherited, MatchView, TopicRequest, TopicView};
 pub use transactions::{TransactionRequest, TransactionView};
 pub use view::{
-    BodyPiece, ConsumerView, DeadLetterView, DefinitionView, DemandView, EventView, FlowView, JobView,
-    JoinCounters, JoinView, LinkView, NeighbourView, NetworkBrokerView, NetworkLinkView, ObjectView,
-    Response, RightView, ScheduledView, SettingsView, StatusView, StoppedView, StoreCounters, StoreView,
-    Stuck, property_bytes,
+    BodyPiece, BudgetShare, BudgetView, ConsumerView, DeadLetterView, DefinitionView, DemandView, EventView,
+    FlowView, JobView, JoinCounters, JoinView, LinkView, NeighbourView, NetworkBrokerView, NetworkLinkView,
+    ObjectView, Response, RightView, ScheduledView, SettingsView, StatusView, StoppedView, StoreCounters,
+    StoreView, Stuck, property_bytes,
 };
 pub use written::{
     Change, Changed, Comparison, Difference, Exported, OWN, Refused, Reload, Thing, Written, changed, settled,

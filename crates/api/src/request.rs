@@ -615,17 +615,30 @@ pub enum ConsoleRequest {
 }
 
 impl Request {
+    /// Whether it is an inquiry whose response contains no messages. Such a response need not wait for a stalled journal.
+    #[must_use]
+    pub fn is_about_state(&self) -> bool {
+        match self {
+            Self::As { request, .. } => request.is_about_state(),
+            Self::BrowseStore { .. }
+            | Self::ListScheduled { .. }
+            | Self::Console(ConsoleRequest::Body { .. }) => false,
+            other => other.is_inquiry(),
+        }
+    }
+
     /// Whether its response confirms no change of messages or definitions. Such a response need not wait for a synchronous standby, so
     /// operators can log in and look at a broker that is blocked.
     #[must_use]
     pub fn is_inquiry(&self) -> bool {
-        use crate::{MonitorRequest as M, NetworkRequest as N};
+        use crate::{MonitorRequest as M, NetworkRequest as N, TopicRequest as T};
         use ConsoleRequest as C;
         match self {
             Self::As { request, .. } => request.is_inquiry(),
             Self::Console(request) => matches!(
                 request,
                 C::Count(_)
+                    | C::CheckJoin { .. }
                     | C::Custody { .. }
                     | C::Body { .. }
                     | C::Transactions(crate::TransactionRequest::List)
@@ -656,6 +669,8 @@ impl Request {
                     | Self::ShowDefinition { .. }
                     | Self::ListDefinitions { .. }
                     | Self::Explain { .. }
+                    | Self::Interest(_)
+                    | Self::Topic(T::Status { .. } | T::Match { .. } | T::Figures(_))
                     | Self::Compare(_)
                     | Self::Export { .. }
                     | Self::ListConfigured

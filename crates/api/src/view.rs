@@ -889,10 +889,49 @@ pub struct StatusView {
     pub message_memory_limit: u64,
     /// The disk has no room, so publishers are refused.
     pub disk_full: bool,
+    /// Milliseconds for which the journal has confirmed nothing although steps wait; 0 while it keeps up. The other figures
+    /// include those steps.
+    pub journal_wait_ms: u64,
+    /// The broker-wide limits, and how much of each is used.
+    pub budgets: Vec<BudgetView>,
     /// The queue that takes dead letters.
     pub dead_letter_queue: String,
     /// Purges, and deletions of stores, under way.
     pub jobs: Vec<JobView>,
+}
+
+/// A broker-wide limit.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct BudgetView {
+    /// Its name. It ends with `_bytes`, or else the budget is a count.
+    pub name: String,
+    /// The amount in use.
+    pub used: u64,
+    /// The amount at which the broker refuses more.
+    pub limit: u64,
+    /// The largest users, once the budget is low.
+    pub largest: Vec<BudgetShare>,
+    /// The remedy, once the budget is low.
+    pub remedy: String,
+}
+
+impl BudgetView {
+    /// Whether more than 80 % of it is used.
+    #[must_use]
+    pub const fn is_low(&self) -> bool {
+        self.used > self.limit - self.limit / 5
+    }
+}
+
+/// One user of a budget: a store, a client, or a kind of object.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct BudgetShare {
+    /// Its name.
+    pub name: String,
+    /// The amount that it uses.
+    pub used: u64,
 }
 
 /// A definition that does not work as it is written.

@@ -283,7 +283,7 @@ impl World {
         let Some(Some(node)) = self.nodes.get_mut(&me) else { return };
         if node.writes.is_empty() && !node.group.is_changing() {
             let (at, members) = (node.group.applied(), node.group.members().clone());
-            let (mut before, mut entries) = node.group.behind(at.index);
+            let (mut before, mut entries) = node.group.behind(at.index, usize::MAX);
             if self.random.one_in(2) {
                 entries.retain(|entry| entry.at.index > at.index);
                 before = at;

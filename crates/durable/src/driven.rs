@@ -6,7 +6,6 @@ use postroad_engine::ReplayError;
 use postroad_engine::{Command, Engine, Now, Output, Snapshot, Step};
 use postroad_model::settings::BrokerSettings;
 use postroad_record::{Format, FramePlace};
-use std::collections::BTreeSet;
 
 /// The engine, with a twin if one is wanted.
 #[derive(Debug)]
@@ -133,11 +132,6 @@ impl Driven {
     /// As [`Engine::set_disk_full`].
     pub(crate) fn set_disk_full(&mut self, full: bool) {
         self.each(|engine| engine.set_disk_full(full));
-    }
-
-    /// As [`Engine::clear_segments`].
-    pub(crate) fn clear_segments(&mut self, segments: &BTreeSet<u64>) {
-        self.each(|engine| engine.clear_segments(segments.clone()));
     }
 
     /// As [`Engine::draft_checkpoint`]. It changes no output, so the twin does without.

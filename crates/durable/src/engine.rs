@@ -2,7 +2,7 @@
 //! they may be told.
 
 use crate::driven::Driven;
-use crate::log::Log;
+use crate::log::{Log, Members};
 use crate::member::replica::Replica;
 use crate::outbox::{Dial, Outbox, Reply};
 use postroad_cluster::{Deposed, TooOld};
@@ -203,6 +203,7 @@ impl<R> DurableEngine<R> {
         }
         self.out.steps = steps;
         self.is_drafting = false;
+        self.reclaim_space(false);
         if !self.ending && self.log.wants_checkpoint(self.engine.engine().live_segments()) {
             self.checkpoint()?;
         } else if self.log.waiting() == 0 {
@@ -225,11 +226,11 @@ impl<R> DurableEngine<R> {
             self.is_drafting = true;
             return Ok(());
         };
-        let behind = match &self.replica {
-            Some(replica) => replica.behind_checkpoint(replica.group.end())?,
+        let behind = match &mut self.replica {
+            Some(replica) => replica.behind_checkpoint(replica.group.end(), &self.log)?,
             None => Vec::new(),
         };
-        if !self.log.has_room_for(&snapshot, &behind, self.engine.engine().live_segments().len()) {
+        if !self.log.has_room_for(&snapshot, &behind, self.engine.engine()) {
             return Ok(());
         }
         self.checkpoints += 1;
@@ -289,7 +290,6 @@ impl<R> DurableEngine<R> {
         self.engine.became_durable(durable);
         if self.replica.is_none() {
             self.outbox.release(durable);
-            self.make_room();
         } else if let Err(error) = self.follow_group() {
             self.failure.get_or_insert(error);
         }
@@ -328,27 +328,54 @@ impl<R> DurableEngine<R> {
     /// Appends steps behind those that wait, as far as there is room. The engine hears where each lies, and gets its buffer
     /// back with the next turn.
     fn append(&mut self, steps: impl Iterator<Item = StepBytes>) -> Result<(), DurableError> {
-        let Self { engine, log, replica, out, .. } = self;
+        let Self { engine, log, out, .. } = self;
         log.append(steps, |step, place| {
             engine.placed(step.step, place);
             out.reuse(step.payload);
         })?;
-        engine.set_disk_full(log.is_full() || replica.as_ref().is_some_and(|it| it.group.lacks_room()));
+        self.tell_disk_full();
         Ok(())
     }
 
-    /// The disk has no room for another segment: publishers are refused, consumers go on.
-    pub fn no_space(&mut self) {
-        self.engine.set_disk_full(true);
-        self.make_room();
+    /// Tells the engine whether publishers are to be refused.
+    pub(crate) fn tell_disk_full(&mut self) {
+        self.engine.set_disk_full(self.log.is_full() || self.members() == Members::TooManyFull);
     }
 
-    /// On a full disk a few old messages may hold every segment. Those of one are written again, so that a checkpoint can free it.
-    /// Not in a cluster: all members would write them, whatever room they have.
-    fn make_room(&mut self) {
-        let cheapest = self.log.cheapest_when_full(self.engine.engine().live_segments());
-        if let Some(segment) = cheapest.filter(|_| self.replica.is_none() && !self.ending) {
-            self.engine.each(|engine| engine.clear_segment_on_full_disk(segment));
+    /// A member with a full disk holds publishers back if the cluster depends on it, or if the leader's disk is nearly full, too.
+    /// Equal disks never fill at the same moment, and the first of them must not use up its reserve.
+    fn members(&self) -> Members {
+        match self.group() {
+            None => Members::None,
+            Some(group) if group.lacks_room() => Members::TooManyFull,
+            Some(group) if !group.has_full_member() => Members::HaveRoom,
+            Some(_) if self.log.is_nearly_full() => Members::TooManyFull,
+            Some(_) => Members::SomeFull,
+        }
+    }
+
+    /// The disk has no room for another segment: frames that waited for the reserve may use it now. The next [`Self::flush`]
+    /// reports a failure.
+    pub fn no_space(&mut self) {
+        if let Err(error) = self.space() {
+            self.failure.get_or_insert(error);
+        }
+    }
+
+    /// Keeps the reserve at the size that the state needs, and starts the compaction that is due.
+    fn reclaim_space(&mut self, is_after_checkpoint: bool) {
+        if self.ending {
+            return;
+        }
+        let members = self.members();
+        if self.log.review_space(self.engine.engine(), members) {
+            self.engine.each(Engine::stop_compaction);
+            self.tell_disk_full();
+        }
+        let segments = self.log.segments_to_compact(self.engine.engine(), members, is_after_checkpoint);
+        if !segments.is_empty() {
+            let piece = self.log.compaction_piece();
+            self.engine.each(|engine| engine.clear_segments(segments.clone(), piece));
         }
     }
 
@@ -362,10 +389,7 @@ impl<R> DurableEngine<R> {
         // before it would then seem to lie where they were, and the segment where they are would be freed.
         self.became_durable(checkpoint.last);
         let freed = self.log.checkpointed(checkpoint, self.engine.engine().live_segments())?;
-        if !self.ending {
-            let sparse = self.log.sparse(self.engine.engine().live_segments());
-            self.engine.clear_segments(&sparse);
-        }
+        self.reclaim_space(true);
         Ok(freed)
     }
 
@@ -473,7 +497,13 @@ impl<R> DurableEngine<R> {
         self.log.is_idle()
     }
 
-    /// Whether the disk has no room for another segment.
+    /// The last step whose effects may be handed out.
+    #[must_use]
+    pub const fn confirmed(&self) -> Step {
+        self.outbox.released()
+    }
+
+    /// Whether the disk has no room for the reserve, so that publishers are refused.
     #[must_use]
     pub fn is_full(&self) -> bool {
         self.log.is_full()

@@ -1,14 +1,19 @@
 //! The journal under the engine: frames that wait for room, frames on their way to the disk, and checkpoints.
 
+mod round;
+mod space;
+
 use crate::engine::DurableError;
 use crate::member::frames::{Followed, GroupFrames};
 use crate::member::stored::Retention;
-use postroad_engine::{SNAPSHOT_PIECE, SegmentUse, Snapshot, Step, StepBytes};
+use postroad_engine::{Engine, SNAPSHOT_PIECE, SegmentUse, Snapshot, Step, StepBytes};
 use postroad_journal::{
     AppendError, Appended, Batch, Checkpoint, FreeError, Journal, Label, Location, LogId, Lsn, SegmentInfo,
     SegmentNumber, Space,
 };
 use postroad_record::FramePlace;
+pub(crate) use space::Members;
+use space::SpaceState;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Weak};
 
@@ -31,18 +36,10 @@ pub(crate) const KIND_ENTRY: u8 = 6;
 
 /// Bytes at most that the journal needs for a frame beside its payload.
 const AROUND_FRAME: u64 = 128;
-/// On a full disk: bytes that compaction leaves for a checkpoint besides twice those of the last one, or a quarter of the room.
-const ROOM_WHEN_FULL: u64 = 64 * 1024;
 /// An orderly end makes a checkpoint where a start would have to read this part of what is otherwise read at most.
 const LAST: u64 = 16;
 /// A checkpoint that is small beside them is due when it frees so many segments.
 const SOON: u64 = 2;
-/// A segment is sparse when it is so many times as large as what is still needed of it.
-const SPARSE: u64 = 3;
-/// So many sparse segments are left as they are.
-const FEW: u64 = 4;
-/// Bytes at most that a message which is written again takes beside its own.
-const AROUND_MESSAGE: u64 = 32;
 
 /// Frames from the engine's hands to the disk's.
 #[derive(Debug)]
@@ -61,12 +58,9 @@ pub(crate) struct Log {
     pub(crate) checkpoint_every: u64,
     /// Bytes of the last checkpoint.
     checkpoint_bytes: u64,
-    /// Segments with messages when that was measured. The state shrinks with them.
-    measured_in: usize,
-    /// It did not fit into the room that the full disk has left.
-    is_too_large: bool,
     /// Segments that it filled.
     checkpoint_segments: u64,
+    space: SpaceState,
     /// The first frame of the checkpoint that is being appended.
     checkpoint: Option<Appended>,
     /// Its pieces behind the one that waits, and the bytes of them that one call appends.
@@ -148,8 +142,7 @@ impl Log {
             before_checkpoint: 0,
             checkpoint_every,
             checkpoint_bytes: 0,
-            measured_in: 0,
-            is_too_large: false,
+            space: SpaceState::default(),
             checkpoint_segments: 0,
             checkpoint: None,
             pieces: None,
@@ -173,6 +166,7 @@ impl Log {
         steps: impl Iterator<Item = StepBytes>,
         mut placed: impl FnMut(StepBytes, FramePlace),
     ) -> Result<(), DurableError> {
+        self.spare_reserve();
         let waited = self.waiting.len();
         self.waiting.extend(steps.map(Pending::Step));
         let large = self.journal.segment_size() / LARGE_STEP_PART;
@@ -181,7 +175,6 @@ impl Log {
         self.journal.reserve(lengths.filter(|length| (*length as u64) < large));
         let (mut last, mut of_checkpoint) = (None, 0);
         self.is_pausing = false;
-        self.is_too_large = self.is_too_large && self.is_full();
         while let Some(pending) = self.waiting.front_mut().filter(|_| !self.is_pausing) {
             let Some((kind, payload)) = pending.frame() else {
                 self.note();
@@ -318,13 +311,14 @@ impl Log {
     /// written, and beside what they free where that comes sooner.
     #[must_use]
     pub(crate) fn wants_checkpoint(&self, used: &BTreeMap<u64, SegmentUse>) -> bool {
-        if self.completing || !self.waiting.is_empty() || self.since_checkpoint == 0 {
+        if self.completing || !self.waiting.is_empty() {
             return false;
         }
-        if let Space::Full { left } = self.journal.space() {
-            // Room for two lets a second one follow if a crash tears the first.
-            let fits = !self.is_too_large && left > self.checkpoint_bytes.saturating_mul(2);
-            return (fits || self.has_shrunk(used.len())) && self.has_empty_segment(used);
+        if self.checkpoint_frees_space(used) {
+            return true;
+        }
+        if self.since_checkpoint == 0 || self.is_full() {
+            return false;
         }
         let gain = self.gain(used.len());
         let often = self.checkpoint_bytes.saturating_mul(8);
@@ -332,42 +326,6 @@ impl Log {
         let soon = self.journal.segment_size().saturating_mul(SOON).max(often).max(self.checkpoint_every / 4);
         let late = self.checkpoint_every.max(self.checkpoint_bytes);
         self.since_checkpoint >= self.checkpoint_every.max(often) || gain >= soon.min(late)
-    }
-
-    /// Whether the state may be much smaller than the last checkpoint: half of the segments that had messages then are empty.
-    const fn has_shrunk(&self, used: usize) -> bool {
-        used < self.measured_in && used <= self.measured_in / 2
-    }
-
-    /// On a full disk: the bytes of those `left` that compaction leaves for a checkpoint.
-    fn room_for_checkpoint(&self, used: usize, left: u64) -> u64 {
-        let expected = if self.has_shrunk(used) { 0 } else { self.checkpoint_bytes };
-        expected.saturating_mul(2).saturating_add(ROOM_WHEN_FULL.min(left / 4))
-    }
-
-    /// Whether a checkpoint in the segment that is being filled would free another one.
-    fn has_empty_segment(&self, used: &BTreeMap<u64, SegmentUse>) -> bool {
-        let is_copied = self.copies.iter().any(|copy| copy.strong_count() > 0);
-        let others = used.len() - usize::from(used.contains_key(&self.journal_segment()));
-        !is_copied && self.journal.segment_count() > others + 1
-    }
-
-    /// On a full disk without an empty segment: the sparse one that is cheapest to clear. That may take half of the room that is left
-    /// beside a checkpoint; the other half is for consumers.
-    pub(crate) fn cheapest_when_full(&self, used: &BTreeMap<u64, SegmentUse>) -> Option<u64> {
-        let Space::Full { left } = self.journal.space() else { return None };
-        if self.completing || !self.is_idle() || self.has_empty_segment(used) {
-            return None;
-        }
-        let room = left.saturating_sub(self.room_for_checkpoint(used.len(), left)) / 2;
-        let mut segments = self.journal.segments();
-        segments.pop();
-        let costs = segments.iter().filter_map(|segment| {
-            let held = used.get(&segment.number.0)?;
-            let cost = held.bytes() + held.messages() * AROUND_MESSAGE;
-            (cost <= room && cost.saturating_mul(SPARSE) < segment.size).then_some((cost, segment.number.0))
-        });
-        costs.min().map(|(_, number)| number)
     }
 
     /// Whether a start would have so much to read that a checkpoint is worth its time at an orderly end.
@@ -388,7 +346,8 @@ impl Log {
         if gave_up {
             self.completing = false;
             (self.checkpoint, self.pieces) = (None, None);
-            (self.is_pausing, self.is_too_large) = (false, true);
+            self.is_pausing = false;
+            self.note_checkpoint_fits(false);
             self.since_checkpoint += std::mem::take(&mut self.before_checkpoint);
         }
         gave_up
@@ -411,23 +370,25 @@ impl Log {
 
     /// Segments before the current one that are kept for members that lag. A full disk keeps none.
     fn retained(&self) -> u64 {
-        if self.retention.most == 0 || self.is_full() {
+        if self.retention.most == 0 || self.refuses_publishers() {
             0
         } else {
             self.retention.segments(self.journal_segment())
         }
     }
 
-    /// Whether a checkpoint and the frames behind it fit into what room there is on a full disk. One that does not is not tried
-    /// again until half of the `used` segments are empty, or the disk has room.
-    pub(crate) fn has_room_for(&mut self, snapshot: &Snapshot, behind: &[Pending], used: usize) -> bool {
-        (self.checkpoint_bytes, self.measured_in) = (snapshot.bytes(), used);
+    /// Whether a checkpoint of this engine's state, and the frames behind it, fit on the disk.
+    pub(crate) fn has_room_for(&mut self, snapshot: &Snapshot, behind: &[Pending], engine: &Engine) -> bool {
+        self.checkpoint_bytes = snapshot.bytes();
+        self.space.note_measured(engine.state_weight());
         let pieces = snapshot.bytes().div_ceil(SNAPSHOT_PIECE as u64);
         let frames = behind.iter().filter_map(Pending::frame);
         let behind: u64 = frames.map(|(_, payload)| payload.len() as u64 + AROUND_FRAME).sum();
-        let bytes = snapshot.bytes() + pieces * AROUND_FRAME + behind;
-        self.is_too_large = self.journal.room().is_some_and(|room| bytes >= room);
-        !self.is_too_large
+        let (state, room) =
+            (snapshot.bytes() + pieces * AROUND_FRAME, self.journal.room().unwrap_or(u64::MAX));
+        // The entries behind it are fewer as soon as they are applied.
+        self.note_checkpoint_fits(state < room);
+        state + behind < room
     }
 
     /// Appends a checkpoint: the state as it is after every step appended so far, what a member of a cluster writes behind it, and
@@ -504,31 +465,6 @@ impl Log {
         }
     }
 
-    /// Segments before the last complete checkpoint of which the messages that are still held take only a small part. None
-    /// where the segments together are not much larger than what is held in them, and none where moving it would make
-    /// only a few of them free: else an idle broker could go on moving what it has just moved.
-    pub(crate) fn sparse(&self, used: &BTreeMap<u64, SegmentUse>) -> BTreeSet<u64> {
-        let Some(start) = self.journal.recovery_start() else { return BTreeSet::new() };
-        let before = || used.range(..start.0).map(|(_, used)| used);
-        let (segments, held) = (before().count() as u64, before().map(|used| used.bytes()).sum::<u64>());
-        let size = self.journal.segment_size();
-        if segments.saturating_mul(size)
-            <= held.saturating_mul(SPARSE).saturating_add(size.saturating_mul(FEW))
-        {
-            return BTreeSet::new();
-        }
-        let (mut sparse, mut to_move) = (BTreeSet::new(), 0);
-        for segment in self.journal.segments().iter().filter(|segment| segment.number < start) {
-            let bytes = used.get(&segment.number.0).map_or(0, |used| used.bytes());
-            if bytes > 0 && bytes.saturating_mul(SPARSE) < segment.size {
-                sparse.insert(segment.number.0);
-                to_move += bytes;
-            }
-        }
-        let taken = to_move.div_ceil(size.max(1));
-        if sparse.len() as u64 > taken + FEW { sparse } else { BTreeSet::new() }
-    }
-
     /// Notes that every frame up to `lsn` is durable, and says up to which step that is everything.
     pub(crate) fn became_durable(&mut self, lsn: Lsn) -> Step {
         self.group.durable = lsn.max(self.group.durable);
@@ -561,7 +497,7 @@ impl Log {
         self.journal.is_blocked()
     }
 
-    /// Whether the disk has no room for another segment.
+    /// Whether the disk has no room for the reserve.
     #[must_use]
     pub(crate) fn is_full(&self) -> bool {
         matches!(self.journal.space(), Space::Full { .. })

@@ -131,6 +131,11 @@ impl<R> Outbox<R> {
         self.open
     }
 
+    /// The last step whose effects may go out.
+    pub(crate) const fn released(&self) -> Step {
+        self.durable
+    }
+
     /// The registered connections.
     pub(crate) fn ids(&self) -> Vec<ConnId> {
         self.conns.iter().flatten().map(|conn| conn.id).collect()

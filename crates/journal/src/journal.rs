@@ -12,7 +12,7 @@ use crate::frame::{
 };
 use crate::ids::{Appended, Checkpoint, Label, Location, Lsn, SegmentNumber};
 use crate::segment::HEADER_BLOCK;
-use crate::segments::{Segment, SegmentInfo, Segments, Tail};
+use crate::segments::{Reserve, Segment, SegmentInfo, Segments, Tail};
 
 /// The least room that a batch's buffer is made with, in bytes.
 const MIN_BUFFER: usize = 16 << 10;
@@ -172,8 +172,7 @@ pub enum Space {
         /// Bytes left.
         left: u64,
     },
-    /// The disk is too full for the next segment, or for overwriting: refuse what adds to the store, and go on with what takes from it as long
-    /// as the `left` bytes in the current segment last.
+    /// The disk is too full for the [`Reserve`], or for overwriting: refuse what adds to the store, and go on with what takes from it.
     Full {
         /// Bytes left.
         left: u64,
@@ -296,7 +295,9 @@ impl Journal {
         let left = self.left();
         let table = self.segments.table();
         // The segments that are ready are of no use to a frame that wants a larger one: all others wait behind it.
-        if table.tight || (table.full && (table.ready.is_empty() || table.wanted.is_some())) {
+        if table.tight
+            || (table.full && (table.ready.len() < table.reserve.segments || table.wanted.is_some()))
+        {
             Space::Full { left }
         } else if !table.ready.is_empty() {
             Space::Ample
@@ -305,13 +306,48 @@ impl Journal {
         }
     }
 
-    /// On a disk that has no room for a further segment: bytes that can still be appended, in the current segment and in those
-    /// that are ready. `None`: as many as one likes.
+    /// On a disk that has no room for a further segment: [`Self::allocated`]. `None`: as many bytes as one likes.
     #[must_use]
     pub fn room(&self) -> Option<u64> {
+        let is_full = self.segments.table().full;
+        is_full.then(|| self.allocated())
+    }
+
+    /// Bytes that can be appended without a new file: in the current segment, and in those that are ready.
+    #[must_use]
+    pub fn allocated(&self) -> u64 {
+        let ready: u64 = self.segments.table().ready.iter().map(|file| file.size - HEADER_BLOCK).sum();
+        ready + self.left()
+    }
+
+    /// Whether the file system has run out of space, so that the log depends on the segments which its owner frees.
+    #[must_use]
+    pub fn is_short(&self) -> bool {
         let table = self.segments.table();
-        let ready: u64 = table.ready.iter().map(|file| file.size - HEADER_BLOCK).sum();
-        table.full.then(|| ready + self.left())
+        table.short || table.tight
+    }
+
+    /// Whether the file system has no space for a journal that is half as large again.
+    #[must_use]
+    pub fn is_nearly_full(&self) -> bool {
+        let table = self.segments.table();
+        let bytes = table.live.len() as u64 * self.segments.options.segment_size;
+        table.short || table.tight || table.free.is_some_and(|free| free < bytes / 2)
+    }
+
+    /// Whether the reserve is allocated, besides a segment that is being filled.
+    #[must_use]
+    pub fn has_reserve(&self) -> bool {
+        let table = self.segments.table();
+        self.current.is_some() && table.ready.len() >= table.reserve.segments
+    }
+
+    /// Sets the reserve. The [`Keeper`](crate::Keeper) allocates it.
+    pub fn set_reserve(&self, reserve: Reserve) {
+        let before = std::mem::replace(&mut self.segments.table().reserve, reserve);
+        if before != reserve {
+            self.segments.wake_keeper();
+        }
     }
 
     /// Whether a batch found no room on the disk, and waits to be written again.
@@ -321,7 +357,8 @@ impl Journal {
     }
 
     /// Bytes left in the current segment.
-    fn left(&self) -> u64 {
+    #[must_use]
+    pub fn left(&self) -> u64 {
         self.current.as_ref().map_or(0, |current| current.segment.file.size.saturating_sub(current.end()))
     }
 
@@ -437,7 +474,9 @@ impl Journal {
     fn next_segment(&mut self, frame: u64) -> Result<(), AppendError> {
         let needed = segment_size_for_frame(frame);
         let mut table = self.segments.table();
-        let Some(file) = table.take_ready(needed) else {
+        let is_withheld = self.current.is_some() && table.withholds_reserve();
+        let file = if is_withheld { None } else { table.take_ready(needed) };
+        let Some(file) = file else {
             let full = table.full;
             drop(table);
             self.segments.wake_keeper();

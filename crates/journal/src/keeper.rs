@@ -27,7 +27,7 @@ pub enum Work {
     Nothing,
     /// A segment became ready, or a tight disk has room again.
     Ready,
-    /// A freed segment was removed, because there are spare ones enough.
+    /// A freed segment was removed, because there are spare ones enough. A spare one has the number 0.
     Removed(SegmentNumber),
     /// A checkpoint is complete, durably: recovery starts there, and what lies before can be freed.
     Checkpointed(Checkpoint),
@@ -42,6 +42,7 @@ enum Job {
     Checkpoint(Checkpoint),
     Note(SegmentNumber),
     Recycle(Arc<Segment>),
+    Release(SegmentFile),
     Create { name: String, size: u64 },
     Nothing,
 }
@@ -65,6 +66,7 @@ impl Keeper {
             Job::Checkpoint(checkpoint) => self.checkpoint(checkpoint),
             Job::Note(newest) => self.note(newest),
             Job::Recycle(segment) => self.recycle(&segment),
+            Job::Release(spare) => self.remove(&spare.name, SegmentNumber::default()),
             Job::Create { name, size } => self.create(name, size),
             Job::Nothing if is_tight => Ok(Work::NoSpace),
             Job::Nothing => Ok(Work::Nothing),
@@ -76,8 +78,11 @@ impl Keeper {
     fn look_at_room(&self) -> Result<(bool, bool), Error> {
         let Segments { disk, options, .. } = &*self.segments;
         let room = self.segments.or_fail("", Operation::Open, disk.room_to_overwrite())?;
-        let is_low = room.is_some_and(|room| room < options.segment_size * options.ready_ahead as u64);
+        let free = self.segments.or_fail("", Operation::Open, disk.free_space())?;
         let mut table = self.segments.table();
+        table.free = free;
+        let is_low =
+            room.is_some_and(|room| room < options.segment_size * table.ready_target(options) as u64);
         let is_tight = is_low || table.blocked;
         Ok((std::mem::replace(&mut table.tight, is_tight), is_tight))
     }
@@ -97,7 +102,13 @@ impl Keeper {
         {
             return Job::Recycle(segment);
         }
-        let Some(size) = table.size_to_create(&self.segments.options) else { return Job::Nothing };
+        if table.has_surplus(&self.segments.options) {
+            return Job::Release(table.ready.remove(0));
+        }
+        let Some(size) = table.size_to_create(&self.segments.options) else {
+            table.full &= table.tight;
+            return Job::Nothing;
+        };
         let name = file_name(table.next_file);
         table.next_file = table.next_file.wrapping_add(1);
         Job::Create { name, size }
@@ -156,20 +167,27 @@ impl Keeper {
     fn recycle(&self, segment: &Arc<Segment>) -> Result<Work, Error> {
         let SegmentFile { name, size, file } = &segment.file;
         let options = &self.segments.options;
-        let enough = self.segments.table().ready.len() >= options.keep_spare.max(options.ready_ahead);
-        let is_wanted = *size == options.segment_size && !enough && !self.segments.table().tight;
+        let mut table = self.segments.table();
+        let spare = if table.reserve.releases_spare { 0 } else { options.keep_spare };
+        let enough = table.ready.len() >= spare.max(table.ready_target(options));
+        table.short &= !enough;
+        let is_wanted = *size == options.segment_size && !enough && !table.tight;
+        drop(table);
         let wiped = is_wanted.then(|| wipe_header(file.as_ref()));
         let Some(wiped) = wiped.filter(|wiped| !wiped.as_ref().is_err_and(is_no_space)) else {
-            let disk = &self.segments.disk;
-            // A file that stays is freed again at the next start.
-            self.segments.or_fail_unless_full(name, Operation::Remove, disk.remove(name))?;
-            self.segments.or_fail_unless_full("", Operation::Sync, disk.sync_folder())?;
-            self.segments.table().full = false;
-            return Ok(Work::Removed(segment.number));
+            return self.remove(name, segment.number);
         };
         self.segments.or_fail(name, Operation::Write, wiped)?;
         self.add_ready(SegmentFile { name: name.clone(), size: *size, file: Arc::clone(file) });
         Ok(Work::Ready)
+    }
+
+    fn remove(&self, name: &str, number: SegmentNumber) -> Result<Work, Error> {
+        let disk = &self.segments.disk;
+        // A file that stays is freed again at the next start.
+        self.segments.or_fail_unless_full(name, Operation::Remove, disk.remove(name))?;
+        self.segments.or_fail_unless_full("", Operation::Sync, disk.sync_folder())?;
+        Ok(Work::Removed(number))
     }
 
     /// A backup that keeps segments from being reused fails before the log has to wait for room.
@@ -186,11 +204,14 @@ impl Keeper {
         match create_spare(self.segments.disk.as_ref(), &self.segments.options, &name, size) {
             Ok(file) => {
                 self.add_ready(SegmentFile { name, size, file });
+                let mut table = self.segments.table();
+                (table.full, table.short) = (false, false);
                 Ok(Work::Ready)
             }
             Err(error) if is_no_space(&error) && self.take_back_pinned() => self.work(),
             Err(error) if is_no_space(&error) || has_no_files(&error) => {
-                self.segments.table().full = true;
+                let mut table = self.segments.table();
+                (table.full, table.short) = (true, true);
                 Ok(Work::NoSpace)
             }
             Err(error) => self.segments.or_fail(&name, Operation::Create, Err(error)),
@@ -199,9 +220,9 @@ impl Keeper {
 
     fn add_ready(&self, file: SegmentFile) {
         let mut table = self.segments.table();
-        table.full = false;
         table.wanted = table.wanted.filter(|wanted| *wanted > file.size);
         table.ready.push(file);
+        table.full &= table.size_to_create(&self.segments.options).is_some();
     }
 }
 

@@ -73,7 +73,7 @@ pub use pin::{Pin, Pinned};
 pub use read::{Read, Reader};
 pub use recovery::{Cut, Frame, Opened, Recovered, Recovery, Stop};
 pub use remains::{Begin, Gap, Remains, Remnant, Remnants, Salvaged};
-pub use segments::SegmentInfo;
+pub use segments::{Reserve, SegmentInfo};
 pub use verify::{Report, SegmentReport, verify};
 pub use walk::{Walk, WalkPlace};
 pub use writer::{Event, Writer};

@@ -523,6 +523,7 @@ impl Recovery {
             start: self.control.content.start,
             noted: SegmentNumber::new(recovered.life, 0),
             full,
+            short: full,
             next_file: self.folder.next_file,
             ..Table::default()
         };

@@ -86,6 +86,11 @@ pub(crate) struct Table {
     pub(crate) wanted: Option<u64>,
     /// The last attempt to make a segment met a full disk.
     pub(crate) full: bool,
+    /// An attempt met a full disk, and nothing has shown since that the file system has free space. Recycled segments do not.
+    pub(crate) short: bool,
+    pub(crate) reserve: Reserve,
+    /// The free bytes of the file system when the keeper looked last.
+    pub(crate) free: Option<u64>,
     /// The disk has little or no room even to overwrite blocks, as happens on a copy-on-write file system.
     pub(crate) tight: bool,
     /// A batch found no room, and waits to be written again.
@@ -97,7 +102,38 @@ pub(crate) struct Table {
     pub(crate) stopping: bool,
 }
 
+/// The ready segments that are used only after the disk has become full. They are allocated, so no other process can take them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Reserve {
+    /// Their number, at least 1.
+    pub segments: usize,
+    /// Whether spare segments are removed, so that the file system gets their space back.
+    pub releases_spare: bool,
+}
+
+impl Default for Reserve {
+    fn default() -> Self {
+        Self { segments: 1, releases_spare: false }
+    }
+}
+
 impl Table {
+    /// The number of segments to keep ready. The first one counts for the reserve.
+    pub(crate) fn ready_target(&self, options: &Options) -> usize {
+        options.ready_ahead + self.reserve.segments.saturating_sub(1)
+    }
+
+    /// Whether the log must wait for the keeper before it takes a ready segment. Otherwise a writer that is faster than the
+    /// keeper would have used the reserve before the disk is known to be full.
+    pub(crate) fn withholds_reserve(&self) -> bool {
+        (1..self.reserve.segments).contains(&self.ready.len()) && !(self.full || self.tight || self.stopped)
+    }
+
+    /// Whether a spare segment is to be removed.
+    pub(crate) fn has_surplus(&self, options: &Options) -> bool {
+        self.reserve.releases_spare && self.ready.len() > self.ready_target(options) + 1
+    }
+
     /// Whether a freed segment waits, and no backup needs it.
     pub(crate) fn may_recycle(&self) -> bool {
         self.pins.is_empty() && !self.freed.is_empty()
@@ -119,7 +155,7 @@ impl Table {
         let usual = options.segment_size;
         match self.wanted {
             Some(wanted) => Some(wanted.next_multiple_of(HEADER_BLOCK).max(usual)),
-            None => (self.ready.len() < options.ready_ahead && !self.tight).then_some(usual),
+            None => (self.ready.len() < self.ready_target(options) && !self.tight).then_some(usual),
         }
     }
 

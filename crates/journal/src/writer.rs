@@ -312,6 +312,7 @@ fn keep(shared: &Shared, mut keeper: Keeper) {
     loop {
         match keeper.work() {
             Ok(Work::Nothing) => {
+                was_full = false;
                 if !pause(shared, false) {
                     return;
                 }
@@ -353,7 +354,8 @@ fn pause(shared: &Shared, full: bool) -> bool {
     let durable = segments.durable();
     let writes_control = table.due_checkpoint(durable).is_some() || table.to_note(durable).is_some();
     // On a tight disk the control file may have found no room a moment ago.
-    let is_due = if table.tight { !full } else { writes_control || table.may_recycle() || may_create };
+    let frees = table.may_recycle() || table.has_surplus(&segments.options);
+    let is_due = if table.tight { !full } else { writes_control || frees || may_create };
     if !is_due && !table.stopping && !segments.has_failed() {
         table = segments.wait(table, full.then_some(RETRY));
     }

@@ -328,6 +328,12 @@ impl Message {
         self.properties()?.creation_time().map(ValueRef::Timestamp)
     }
 
+    /// Whether it has an `absolute-expiry-time`.
+    #[must_use]
+    pub fn has_absolute_expiry(&self) -> bool {
+        self.properties().and_then(|properties| properties.absolute_expiry_time()).is_some_and(|at| at > 0)
+    }
+
     /// `group-id`.
     #[must_use]
     pub fn group_id(&self) -> Option<ValueRef<'_>> {

@@ -19,6 +19,7 @@
 pub mod bodies;
 pub mod copies;
 pub mod cursor;
+pub mod durations;
 pub mod event_log;
 pub mod groups;
 pub mod id_set;
@@ -29,6 +30,7 @@ pub mod origins;
 mod pages;
 pub mod ranges;
 pub mod ready;
+pub mod retired_origins;
 #[cfg(test)]
 mod testing;
 pub mod values;

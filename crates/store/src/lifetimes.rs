@@ -35,6 +35,12 @@ impl Lifetimes {
         debug_assert_eq!(self.by_page.len(), self.by_time.len());
     }
 
+    /// Events may leave so many milliseconds earlier than was noted.
+    pub fn advance(&mut self, ms: u64) {
+        self.by_page.values_mut().for_each(|earliest| *earliest = earliest.saturating_sub(ms).max(1));
+        self.by_time = self.by_page.iter().map(|(page, earliest)| (*earliest, *page)).collect();
+    }
+
     /// Whether no event leaves by time.
     #[must_use]
     #[inline]

@@ -9,6 +9,7 @@ use postroad_model::id::{EventId, Origin, StoreUid, WallMs};
 use postroad_model::settings::DedupeSettings;
 use postroad_record::{self as record, KnownOrigins};
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 
 /// Ids in one block.
 const BLOCK: u64 = 65_536;
@@ -90,16 +91,7 @@ impl Origins {
 
     /// Remembers what a checkpoint knows of an origin store.
     pub fn restore(&mut self, store: StoreUid, known: KnownOrigins) {
-        let mut taken =
-            Taken { newest: known.newest, forgotten_below: known.forgotten_below, ..Taken::default() };
-        for (first, last) in known.full {
-            taken.full.insert(first, last);
-        }
-        for block in known.blocks {
-            let ids = Ids::from_record(&block.ids);
-            taken.blocks.insert(block.number, Block { ids, touched: block.touched });
-        }
-        self.by_store.insert(store, taken);
+        self.by_store.insert(store, Taken::of(&known));
     }
 
     /// The known numbers of each origin store, for a checkpoint.
@@ -109,7 +101,7 @@ impl Origins {
 }
 
 #[derive(Clone, Debug, Default)]
-struct Taken {
+pub(crate) struct Taken {
     /// Numbers of blocks in which every id was taken; never forgotten.
     full: RangeSet,
     blocks: BTreeMap<u64, Block>,
@@ -134,7 +126,32 @@ enum Ids {
 }
 
 impl Taken {
-    fn judge(&self, id: EventId) -> Verdict {
+    pub(crate) fn of(known: &KnownOrigins) -> Self {
+        let mut taken = Self::default();
+        taken.add(known);
+        taken
+    }
+
+    /// Adds the ids of another memory of the same origin store.
+    pub(crate) fn add(&mut self, known: &KnownOrigins) {
+        self.newest = self.newest.max(known.newest);
+        self.forgotten_below = self.forgotten_below.max(known.forgotten_below);
+        for &(first, last) in &known.full {
+            self.full.insert(first, last);
+        }
+        for block in &known.blocks {
+            let ids = Ids::from_record(&block.ids);
+            if let Entry::Vacant(place) = self.blocks.entry(block.number) {
+                place.insert(Block { ids, touched: block.touched });
+                continue;
+            }
+            for at in (0..=u16::MAX).filter(|at| ids.contains(*at)) {
+                self.insert(block.number.saturating_mul(BLOCK) + u64::from(at), block.touched);
+            }
+        }
+    }
+
+    pub(crate) fn judge(&self, id: EventId) -> Verdict {
         let number = id / BLOCK;
         if self.full.contains(number) {
             return Verdict::Duplicate;
@@ -188,7 +205,7 @@ impl Taken {
         }
     }
 
-    fn known(&self) -> KnownOrigins {
+    pub(crate) fn known(&self) -> KnownOrigins {
         let block = |(&number, block): (&u64, &Block)| record::IdBlock {
             number,
             touched: block.touched,

@@ -15,6 +15,7 @@
 //! `network` is a world of its own: two such brokers with links between them, whose lines are cut, stall and bring old bytes.
 //! `cluster` puts three members in the place of the one broker.
 //! `sites` is a world of its own: a cluster at two sites, with planned and forced switches.
+//! `disks` fills the small disks of a broker, a cluster or two sites, steps the clock, and requires progress.
 //! `topics` is another one: users publish to topics and subscribe to filters, while their rights change.
 //!
 //! Beside the engine runs a twin whose hash tables get other seeds again and again, and whose output is taken in other
@@ -30,6 +31,7 @@ pub mod catalogue;
 pub mod check;
 pub mod client;
 mod cluster;
+pub mod disks;
 pub mod end;
 pub mod engine_time;
 pub mod faults;

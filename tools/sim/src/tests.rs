@@ -4,7 +4,7 @@ use crate::broker::Sabotage;
 use crate::profile::{Feature, Features, Profile};
 use crate::run::{Outcome, Plan, run, run_cluster};
 use crate::world::Tally;
-use crate::{network, sites, topics};
+use crate::{disks, network, sites, topics};
 use postroad_model::compatibility::Compatibility;
 
 /// Regression seeds and planted bugs keep the profile with which they were found. For most of them it is this one.
@@ -371,5 +371,13 @@ fn bugs_of_hubs_and_branches_are_found() {
     ];
     for (sabotage, rule, seed) in bugs {
         is_found(Plan { seed, sabotage, operations: 300, ..NEWEST }, 60, rule, network::run_branches);
+    }
+}
+
+/// Two sites, two single brokers, and a cluster.
+#[test]
+fn producers_continue_when_half_of_a_full_disk_is_drained() {
+    for seed in 1..=4 {
+        assert!(passes(disks::run, of_seed(seed, PLAN)).confirmed > 100);
     }
 }

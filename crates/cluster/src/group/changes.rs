@@ -170,13 +170,28 @@ impl Group {
         better.max_by_key(|(_, answer)| answer.priority).map(|(id, _)| *id)
     }
 
-    /// Whether no majority can be had without a voter whose disk is full. Its last room must be kept for what consumers take.
+    /// Whether the cluster depends on a member whose disk is full: for a majority, or as the last one of the standby site. That
+    /// member's reserve must be kept for what consumers take.
     #[must_use]
     pub fn lacks_room(&self) -> bool {
-        let is_full = |id: &&MemberId| self.answers.get(id).is_some_and(|answer| answer.priority.is_none());
+        let has_room = |id: MemberId| !self.has_full_disk(id) && self.is_reached(id);
         let voters = &self.members.voters;
-        let with_room = || voters.iter().filter(|id| !is_full(id) && self.is_reached(**id));
-        voters.iter().any(|id| is_full(&id)) && 2 * with_room().count() <= voters.len()
+        let lacks_majority = voters.iter().any(|id| self.has_full_disk(*id))
+            && 2 * voters.iter().filter(|id| has_room(**id)).count() <= voters.len();
+        let lacks_standby = self.waits_for_standby()
+            && self.remote().any(|id| self.has_full_disk(id))
+            && !self.remote().any(has_room);
+        lacks_majority || lacks_standby
+    }
+
+    /// Whether another member responds, and reports a full disk.
+    #[must_use]
+    pub fn has_full_member(&self) -> bool {
+        self.members.addresses.keys().any(|id| self.has_full_disk(*id) && self.is_reached(*id))
+    }
+
+    fn has_full_disk(&self, member: MemberId) -> bool {
+        self.answers.get(&member).is_some_and(|answer| answer.priority.is_none())
     }
 
     pub(super) fn is_reached(&self, member: MemberId) -> bool {

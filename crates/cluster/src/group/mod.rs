@@ -682,11 +682,11 @@ impl Group {
     }
 
     /// The entries that must stand behind a checkpoint of the state after entry `at`: those behind that one, and the latest before
-    /// it, so that members that lack only these can still be sent them. With the entry before the first.
+    /// it, so that members that lack only these can still be sent them. Those have `most` bytes at most. With the entry before the first.
     #[must_use]
-    pub fn behind(&self, at: u64) -> (Position, Vec<Entry>) {
+    pub fn behind(&self, at: u64, most: usize) -> (Position, Vec<Entry>) {
         let log = &self.node.raft.raft_log;
-        let from = self.node.store().first_within(at, KEPT_BEHIND_STATE);
+        let from = self.node.store().first_within(at, most.min(KEPT_BEHIND_STATE));
         let entries = log.entries(from, u64::MAX, raft::GetEntriesContext::empty(false)).unwrap_or_default();
         let before = Position { index: from - 1, term: log.term(from - 1).unwrap_or(0) };
         (before, entries.iter().map(Entry::from).collect())

@@ -99,7 +99,7 @@ impl Group {
 
     /// The members whose disks count as another site's. A voter, or a member that names no site, may be next door with a setting
     /// that was forgotten, so it counts only if there is no better one.
-    fn remote(&self) -> impl Iterator<Item = MemberId> {
+    pub(super) fn remote(&self) -> impl Iterator<Item = MemberId> {
         let own = self.site_of(self.me);
         let known = self.sites.of.iter().filter(|(member, _)| self.members.addresses.contains_key(member));
         let others = known.filter(move |(_, site)| Some(site.as_str()) != own).map(|(member, site)| {
@@ -123,12 +123,17 @@ impl Group {
     /// The last entry that may be confirmed: it is safe, and at a synchronous standby.
     #[must_use]
     pub fn confirmable(&self) -> u64 {
-        let waits = match self.sites.replication {
+        let replicated = if self.waits_for_standby() { self.replicated() } else { None };
+        replicated.map_or(self.safe(), |has| has.min(self.safe()))
+    }
+
+    /// Whether confirmations wait for the standby site, if there is one.
+    pub(super) const fn waits_for_standby(&self) -> bool {
+        match self.sites.replication {
             Replication::Async => false,
             Replication::SyncOrAlarm => !self.lag.is_lost,
             Replication::SyncOrBlock => true,
-        };
-        if waits { self.replicated().map_or(self.safe(), |has| has.min(self.safe())) } else { self.safe() }
+        }
     }
 
     fn lag_ms(&self, has: u64) -> u64 {

@@ -2,7 +2,7 @@
 
 use crate::driven::Driven;
 use crate::engine::{DurableEngine, DurableError};
-use crate::log::Log;
+use crate::log::{Log, Members};
 use crate::member::frames::Identity;
 use crate::member::replica::Replica;
 use crate::member::state::StateCopy;
@@ -61,6 +61,7 @@ impl Follower {
         for entry in safe {
             self.apply(&entry)?;
         }
+        self.log.review_space(self.engine.engine(), Members::None);
         if self.log.wants_checkpoint(self.engine.engine().live_segments())
             && !self.replica.group.is_changing()
         {
@@ -86,8 +87,8 @@ impl Follower {
     fn checkpoint(&mut self) -> Result<(), DurableError> {
         let Some(snapshot) = self.engine.draft_checkpoint() else { return Ok(()) };
         let used = self.engine.engine().live_segments();
-        let behind = self.replica.behind_checkpoint(self.replica.group.applied())?;
-        if !self.log.has_room_for(&snapshot, &behind, used.len()) {
+        let behind = self.replica.behind_checkpoint(self.replica.group.applied(), &self.log)?;
+        if !self.log.has_room_for(&snapshot, &behind, self.engine.engine()) {
             return Ok(());
         }
         // The leader's entries wait behind it, and no client waits for this member's turns.

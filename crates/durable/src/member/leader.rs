@@ -17,7 +17,6 @@ impl<R> DurableEngine<R> {
             engine.placed(step.step, place);
             out.reuse(step.payload);
         })?;
-        engine.set_disk_full(log.is_full() || replica.group.lacks_room());
         if replica.group.leading() != Some(replica.term) {
             return Err(DurableError::Deposed);
         }
@@ -30,6 +29,7 @@ impl<R> DurableEngine<R> {
         if replica.is_checkpoint_safe() {
             log.checkpoint_is_safe();
         }
+        self.tell_disk_full();
         Ok(())
     }
 

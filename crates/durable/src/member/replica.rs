@@ -27,6 +27,8 @@ pub(crate) struct Replica {
     unsafe_steps: VecDeque<(u64, Step)>,
     /// A checkpoint holds entries up to this one, and waits until it is safe.
     checkpoint: Option<u64>,
+    /// A checkpoint has left out the entries up to this one.
+    left_out: u64,
 }
 
 impl Replica {
@@ -41,6 +43,7 @@ impl Replica {
             own: VecDeque::new(),
             unsafe_steps: VecDeque::new(),
             checkpoint: None,
+            left_out: 0,
         }
     }
 
@@ -147,8 +150,17 @@ impl Replica {
 
     /// The frames that must stand behind a checkpoint whose state holds the entries up to `at`: recovery begins
     /// there, and must find every entry that this member has confirmed.
-    pub(crate) fn behind_checkpoint(&self, at: Position) -> Result<Vec<Pending>, DurableError> {
-        let (before, entries) = self.group.behind(at.index);
+    pub(crate) fn behind_checkpoint(
+        &mut self,
+        at: Position,
+        log: &Log,
+    ) -> Result<Vec<Pending>, DurableError> {
+        let (mut before, mut entries) = self.group.behind(at.index, log.room_for_old_entries());
+        // Recovery may begin at an earlier checkpoint. It would take an entry that it does not know for a new one, which replaces
+        // all later entries.
+        let unknown = entries.partition_point(|entry| entry.at.index <= self.left_out.min(at.index));
+        before = entries.drain(..unknown).next_back().map_or(before, |entry| entry.at);
+        self.left_out = self.left_out.max(before.index);
         let frame = encoded(&self.frame(at, before));
         let mut behind = vec![Pending::Member { payload: frame, kind: KIND_MEMBER, replaces: None }];
         for entry in entries {

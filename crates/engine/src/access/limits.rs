@@ -142,7 +142,7 @@ impl State {
                 });
             if bytes + size > most {
                 self.access.usage.stored.insert(name.to_owned(), (bytes, at));
-                return Err(reached(user, Limit::StoredBytes, most));
+                return Err(self.stored_too_much(user, most));
             }
             stored = Some((bytes + size, at));
         }
@@ -157,6 +157,20 @@ impl State {
         }
         self.access.usage.stored.extend(stored.map(|stored| (name.to_owned(), stored)));
         Ok(())
+    }
+
+    /// The refusal at `stored_bytes`. It names deleted queues as the cause, because no consumer can empty them.
+    #[cold]
+    fn stored_too_much(&self, user: &str, most: u64) -> Refusal {
+        let mut refusal = reached(user, Limit::StoredBytes, most);
+        let deleted: u64 =
+            crate::manage::deleted::kept(self).map(|(_, store, _)| store.senders.of(user).1).sum();
+        if deleted > 0 {
+            refusal.message += &format!(
+                ". {deleted} of these bytes are in deleted queues or channels: remove those with 'postroad undelete NAME --forget'"
+            );
+        }
+        refusal
     }
 
     /// The same for a message of a neighbour.

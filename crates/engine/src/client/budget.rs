@@ -12,14 +12,22 @@ use postroad_selector::Selector;
 
 /// Bytes that a consumer or producer takes, with its state in the protocol adapter.
 const LINK: u64 = 2 << 10;
-/// Bytes that a durable subscription takes.
-const SUBSCRIPTION: u64 = 3 << 10;
-/// Bytes that an empty queue or channel takes.
-const STORE: u64 = 4 << 10;
+/// Bytes that a durable subscription takes besides its queue.
+const SUBSCRIPTION: u64 = 512;
+/// Bytes that an empty queue or channel counts as. It takes half of that while it rests, and nearly twice as much while it is used.
+const STORE: u64 = 2_304;
+/// Bytes that a temporary one takes, which never rests.
+const TEMPORARY: u64 = 4 << 10;
 /// One of so many parts of the memory is kept for administrators.
 const KEPT_PART: u64 = 16;
 
 impl Broker {
+    /// The bytes that count against `[limits] client_memory`.
+    pub(crate) fn client_memory(&self) -> u64 {
+        let links = (self.clients.consumers.len() + self.clients.producers.len()) as u64;
+        self.storage.state.remembered() + links * LINK + self.clients.addresses
+    }
+
     /// Whether a connection may have one more link, with this selector.
     ///
     /// # Errors
@@ -29,13 +37,12 @@ impl Broker {
         let (state, user) = (&self.storage.state, &conn.client.user);
         let all = state.settings.client_memory;
         let new = LINK + selector.map_or(0, Selector::memory);
-        let links = (self.clients.consumers.len() + self.clients.producers.len()) as u64;
-        let wanted = state.remembered() + links * LINK + self.clients.addresses + new;
+        let wanted = self.client_memory() + new;
         if wanted > all {
             return Err(too_much("all clients", all));
         }
-        if wanted > all - all / KEPT_PART && !state.may_take_last(user) {
-            return Err(too_much("all clients but administrators", all - all / KEPT_PART));
+        if wanted > state.client_memory_limit() && !state.may_take_last(user) {
+            return Err(too_much("all clients but administrators", state.client_memory_limit()));
         }
         if conn.memory() + new > all / 4 {
             return Err(too_much("one connection", all / 4));
@@ -50,7 +57,7 @@ impl Broker {
                 .values()
                 .filter(|object| object.settings.topics.as_deref().is_some_and(of_user));
             self.clients.conns_of(user).map(Conn::memory).sum::<u64>()
-                + subscriptions.count() as u64 * SUBSCRIPTION
+                + subscriptions.count() as u64 * (SUBSCRIPTION + STORE)
                 + new
         })
     }
@@ -76,8 +83,11 @@ impl Conn {
     }
 
     /// Bytes of what ends with it.
-    fn memory(&self) -> u64 {
-        self.links() * LINK + self.temporaries.len() as u64 * STORE + self.selectors.bytes() + self.addresses
+    pub(crate) fn memory(&self) -> u64 {
+        self.links() * LINK
+            + self.temporaries.len() as u64 * TEMPORARY
+            + self.selectors.bytes()
+            + self.addresses
     }
 }
 
@@ -88,7 +98,17 @@ impl State {
     /// # Errors
     /// `LIMIT_REACHED`
     pub(crate) fn check_first_use(&self) -> Result<(), Refusal> {
-        self.check_lasting(self.settings.client_memory / 4 * 3)
+        self.check_lasting(self.first_use_limit())
+    }
+
+    /// The limit of [`Self::check_first_use`].
+    pub(crate) const fn first_use_limit(&self) -> u64 {
+        self.settings.client_memory / 4 * 3
+    }
+
+    /// The part of `[limits] client_memory` that is not kept for administrators.
+    pub(crate) const fn client_memory_limit(&self) -> u64 {
+        self.settings.client_memory - self.settings.client_memory / KEPT_PART
     }
 
     /// The same for the will and the open packet ids of a session that is there. A device can come back although no new one is let in.
@@ -108,10 +128,19 @@ impl State {
     }
 
     /// Bytes of what clients made and no connection has: it outlives them.
-    fn remembered(&self) -> u64 {
-        let (stores, subscriptions) = (self.stores.of_first_use() as u64, self.objects.len() as u64);
-        let filters = self.topics.remembered + self.sessions.memory();
-        self.selectors.bytes() + stores * STORE + subscriptions * SUBSCRIPTION + filters
+    pub(crate) fn remembered(&self) -> u64 {
+        self.remembered_by_kind().iter().map(|(_, bytes)| bytes).sum()
+    }
+
+    /// The parts of [`Self::remembered`].
+    pub(crate) fn remembered_by_kind(&self) -> [(&'static str, u64); 5] {
+        [
+            ("queues and channels of clients and subscriptions", self.stores.of_first_use() as u64 * STORE),
+            ("subscriptions", self.objects.len() as u64 * SUBSCRIPTION),
+            ("MQTT sessions", self.sessions.memory()),
+            ("topic filters and retained publications", self.topics.remembered),
+            ("selectors", self.selectors.bytes()),
+        ]
     }
 }
 

@@ -3,6 +3,7 @@
 
 use crate::broker::Broker;
 use crate::command::ConsumerKey;
+use crate::state::State;
 use postroad_model::refusal::{Code, Refusal};
 use std::cmp::Reverse;
 
@@ -13,7 +14,12 @@ const DELIVERY: u64 = 96;
 /// Deliveries without outcome that there may be with any memory.
 const LEAST_DELIVERIES: u64 = 500_000;
 /// Message groups whose first message is remembered.
-const GROUPS: u64 = 2_000_000;
+pub(crate) const GROUPS: u64 = 2_000_000;
+
+/// The limit for deliveries without outcome.
+pub(crate) fn most_deliveries(state: &State) -> u64 {
+    (state.settings.memory / 4 / DELIVERY).max(LEAST_DELIVERIES)
+}
 
 /// Counts what consumers hold, if that is due, and takes back what is too much.
 pub(crate) fn watch(broker: &mut Broker) {
@@ -27,8 +33,7 @@ pub(crate) fn watch(broker: &mut Broker) {
 
 /// Ends links of the connections that hold most. Their messages go back.
 fn limit_deliveries(broker: &mut Broker) {
-    let (clients, most) =
-        (&broker.clients, (broker.storage.state.settings.memory / 4 / DELIVERY).max(LEAST_DELIVERIES));
+    let (clients, most) = (&broker.clients, most_deliveries(&broker.storage.state));
     let held = |key: &ConsumerKey| clients.consumers[*key].held();
     let by_conn = clients.conns.values().map(|conn| (conn.consumers.iter().map(held).sum::<u64>(), conn));
     let mut all: u64 = by_conn.clone().map(|(held, _)| held).sum();

@@ -76,7 +76,17 @@ impl Storage {
             let text = "this is the queue of a subscription: publish or subscribe to its topics";
             return Err(Refusal::new(Code::BadName, postroad_model::name::shorten(ask.queue), text));
         }
-        let place = resolve(&self.state, ask, &mut ())?;
+        let place = match resolve(&self.state, ask, &mut ()) {
+            // Other brokers create no queues, but they may go on sending to one that was deleted as unused.
+            Err(refusal)
+                if ask.intent == Intent::Arrive
+                    && refusal.code == Code::UnknownQueue
+                    && self.state.retired_origins.has_queue(ask.queue) =>
+            {
+                Place::Make(Kind::Queue, ask.queue.to_owned())
+            }
+            place => place?,
+        };
         let alias = if self.state.other_names == 0 { None } else { alias_used(&self.state, ask, &place) };
         let defaults = alias.map(|alias| AliasDefaults {
             priority: alias.default_priority,

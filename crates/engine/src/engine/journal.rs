@@ -36,13 +36,45 @@ impl Engine {
     /// Writes the messages that are still held in these segments again, bit by bit, so that after the next
     /// [`Engine::snapshot`] nothing needs the segments any more. Not before those that are being cleared are done with: a
     /// set that each snapshot replaces would be begun again and again, and never come to its end.
-    pub fn clear_segments(&mut self, segments: BTreeSet<u64>) {
-        self.broker.begin_compaction(segments, false);
+    /// One task rewrites about `piece` bytes.
+    pub fn clear_segments(&mut self, segments: BTreeSet<u64>, piece: u64) {
+        self.broker.begin_compaction(segments, piece);
     }
 
-    /// The same for a segment whose messages fit into the room that a full disk has left. Any other compaction ends when the disk
-    /// is full.
-    pub fn clear_segment_on_full_disk(&mut self, segment: u64) {
-        self.broker.begin_compaction(BTreeSet::from([segment]), true);
+    /// Ends the compaction that is under way. Rewritten messages keep their new places.
+    pub fn stop_compaction(&mut self) {
+        self.broker.reads.compaction.stop();
+    }
+
+    /// Whether messages are being rewritten, or their new places are not durable yet.
+    #[must_use]
+    pub fn is_compacting(&self) -> bool {
+        self.broker.reads.compaction.is_running(self.broker.storage.work.durable)
+    }
+
+    /// The value of [`Engine::set_disk_full`].
+    #[must_use]
+    pub const fn is_disk_full(&self) -> bool {
+        self.state().disk_full
+    }
+
+    /// Whether only the disk space for administrators is left (AU-19).
+    #[must_use]
+    pub const fn is_disk_low(&self) -> bool {
+        self.state().access.is_disk_low
+    }
+
+    /// A rough size of a checkpoint in bytes, without encoding one.
+    #[must_use]
+    pub fn state_weight(&self) -> u64 {
+        const MESSAGE: u64 = 12;
+        const SMALL: u64 = 64;
+        const DEFINITION: u64 = 512;
+        let (state, total) = (self.state(), self.state().stores.total());
+        let definitions = state.queues.len() + state.channels.len() + state.objects.len();
+        (state.bodies.len() as u64 + total.events) * MESSAGE
+            + (state.scheduled + state.retired_origins.len() as u64) * SMALL
+            + definitions as u64 * DEFINITION
+            + total.key_bytes / 2
     }
 }

@@ -1,5 +1,6 @@
 //! The engine: commands in, effects and records out, tasks in between.
 
+mod clock;
 mod costly;
 mod journal;
 
@@ -36,8 +37,7 @@ use std::mem::take;
 
 /// Stores whose events are cooled in one turn.
 const STORES_COOLED: usize = 4;
-/// Milliseconds that the wall clock must gain at once to count as set forward.
-const JUMP_MS: u64 = 5_000;
+
 /// The deterministic heart of a broker: no I/O, no clock, no threads. The same commands at the same times give
 /// the same effects, byte for byte.
 #[derive(Debug)]
@@ -214,14 +214,10 @@ impl Engine {
         if self.broker.storage.work.has_tasks() {
             return Some(self.state().now.mono);
         }
-        let wall = self.broker.storage.work.wall_timers.first().map(|&(at, _)| {
-            let wait = at.saturating_sub(self.state().now.wall);
-            self.state().now.mono.saturating_add(if self.broker.storage.work.ahead.is_some() {
-                wait.saturating_mul(2)
-            } else {
-                wait
-            })
-        });
+        let wall =
+            self.broker.storage.work.wall_timers.first().map(|&(at, _)| {
+                self.state().now.mono.saturating_add(at.saturating_sub(self.state().now.wall))
+            });
         let mono = self.broker.storage.work.mono_timers.first().map(|&(at, _)| at);
         [wall, mono].into_iter().flatten().min()
     }
@@ -490,36 +486,6 @@ impl Engine {
 }
 
 impl Storage {
-    pub(crate) fn set_now(&mut self, now: Now) {
-        let before = self.state.now;
-        self.state.now.mono = before.mono.max(now.mono);
-        if now.wall >= before.wall {
-            self.state.now.wall = now.wall;
-            self.work.ahead = None;
-            let jump = (now.wall - before.wall).saturating_sub(self.state.now.mono - before.mono);
-            if std::mem::replace(&mut self.work.knows_time, true) && jump >= JUMP_MS {
-                self.state.sessions.note_jump(jump);
-                self.work.schedule(Task::Sessions);
-            }
-            return;
-        }
-        // A clock that is set back must not bring back what has expired. Nor may time stand still until
-        // the clock has caught up: it goes on at half its pace, so that it meets the clock some day.
-        let (from, since) = *self.work.ahead.get_or_insert((before.wall, before.mono));
-        let slow = from.saturating_add((self.state.now.mono - since) / 2);
-        self.state.now.wall = slow.max(before.wall);
-    }
-
-    fn ring_timers(&mut self) {
-        while let Some(&(at, task)) =
-            self.work.wall_timers.first().filter(|&&(at, _)| at <= self.state.now.wall)
-        {
-            self.work.wall_timers.remove(&(at, task));
-            self.work.schedule(task);
-        }
-        self.work.ring(self.state.now.mono);
-    }
-
     /// Makes a change: it is applied now, and if `durable` it stands in the step under way.
     pub(crate) fn record(&mut self, record: Record, durable: bool) {
         if durable {

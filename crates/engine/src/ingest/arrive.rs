@@ -212,7 +212,7 @@ impl State {
         if store.was_identity(origin.store) && !store.is_transmission() {
             return Verdict::Duplicate;
         }
-        store.origins.judge(origin)
+        self.judge_origin(store, origin)
     }
 
     fn refuses_late(&self, target: StoreKey) -> bool {

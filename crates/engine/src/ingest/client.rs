@@ -36,6 +36,8 @@ pub(crate) struct Admitted {
     pub(super) facts: Facts,
     /// Its delivery time, if that is still to come.
     pub(super) due: Option<WallMs>,
+    /// That time stands for a duration.
+    is_delay: bool,
     repeat: Option<Box<Repeat>>,
     pub(super) message_id: Option<String>,
     /// The reports that its sender wants.
@@ -111,6 +113,7 @@ impl From<&PreparedSend> for Admitted {
             envelope: transit,
             facts: Facts::of(&send.event),
             due: (send.due > 0).then_some(send.due),
+            is_delay: false,
             repeat: send.repeat.clone(),
             message_id,
             report,
@@ -195,8 +198,19 @@ impl Broker {
 
     /// Lets a message in that was admitted: nothing refuses it any more. The earlier step for which its answer must wait.
     pub(crate) fn let_in(&mut self, sender: Sender<'_>, admitted: Admitted, sent: Sent) -> Step {
-        let Admitted { store, envelope, facts, due, repeat, message_id, report, repeats, topic, retain } =
-            admitted;
+        let Admitted {
+            store,
+            envelope,
+            facts,
+            due,
+            is_delay,
+            repeat,
+            message_id,
+            report,
+            repeats,
+            topic,
+            retain,
+        } = admitted;
         let key = self.storage.latest_place(store, topic.as_ref().map(|topic| &*topic.name));
         if let Some(first) = repeats {
             return self.storage.take_repeated(key, first, &facts, sent);
@@ -258,7 +272,7 @@ impl Broker {
             ))
         };
         if let Some(due) = due {
-            self.storage.take_for_later(key, (due, repeat), &facts, extra, sent);
+            self.storage.take_for_later(key, (due, repeat), is_delay, &facts, extra, sent);
             return Step(0);
         }
         self.storage.prove_identity(key);
@@ -391,12 +405,28 @@ impl State {
             Some(repeat) => Some(self.begin_repeats(repeat, &mut facts)?),
             None => self.due_later(message),
         };
+        let is_delay = match &repeat {
+            Some(repeat) => repeat.cron.is_empty(),
+            None => matches!(message.delay, Some(Delay::For(_))),
+        };
         let message_id = message.message_id.take();
         let retain = message.retain;
         if retain && !store.is_queue() {
             hooks::check_retained(self, topic.as_ref().map_or(&store.name, |topic| &topic.name))?;
         }
-        Ok(Admitted { store: key, envelope, facts, due, repeat, message_id, report, repeats, topic, retain })
+        Ok(Admitted {
+            store: key,
+            envelope,
+            facts,
+            due,
+            is_delay,
+            repeat,
+            message_id,
+            report,
+            repeats,
+            topic,
+            retain,
+        })
     }
 
     /// Brings up to date what time may have changed since a message was admitted.

@@ -19,6 +19,8 @@ pub(crate) mod post;
 
 use crate::broker::Broker;
 use crate::command::ConnId;
+use crate::state::State;
+use crate::store::Store;
 use checks::{check_message_id, check_put};
 use event::Facts;
 use postroad_model::id::{BodyId, StoreKey};
@@ -231,7 +233,9 @@ impl Broker {
         } else {
             message.map_or_else(Vec::new, |message| state.values_for_room(store, message, candidate))
         };
-        let durable = checks.disk && store.keeps_on_disk(facts.durable || facts.stays_on_disk);
+        let durable = checks.disk
+            && store.keeps_on_disk(facts.durable || facts.stays_on_disk)
+            && !(state.disk_full && feeds_consumers(state, store, source, candidate.body));
         if checks.client && durable && state.has_stored_enough() {
             return Err(state.stored_enough(&store.name));
         }
@@ -253,4 +257,14 @@ impl Broker {
             Room::Any => Ok(()),
         }
     }
+}
+
+/// Whether a full disk lets a message through because it is stored already, and consumers wait for it. Otherwise the backlog of a
+/// join could never be consumed. The limit keeps the new events within the disk's reserve.
+#[cold]
+fn feeds_consumers(state: &State, store: &Store, source: Source, body: Body<'_>) -> bool {
+    const MOST_WAITING: u64 = 4_096;
+    matches!((source, body), (Source::Forwarded, Body::Held(body)) if state.bodies.on_disk(body))
+        && !store.consumers.is_empty()
+        && store.log.len() < MOST_WAITING
 }

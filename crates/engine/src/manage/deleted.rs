@@ -25,7 +25,7 @@ const MOST: usize = 64;
 const LOOK_EVERY: u64 = 1_000;
 
 /// The stores that are kept, the oldest first.
-fn kept(state: &State) -> impl Iterator<Item = (JobKey, &Store, WallMs)> {
+pub(crate) fn kept(state: &State) -> impl Iterator<Item = (JobKey, &Store, WallMs)> {
     state.jobs.values().filter_map(|job| match job.work {
         Work::Keep { store, until } => Some((job.key, state.store(store)?, until)),
         _ => None,
@@ -74,6 +74,16 @@ fn is_needed(state: &State, store: StoreKey) -> bool {
     (state.disk_full || state.has_stored_enough())
         && !state.jobs.values().any(|job| matches!(job.work, Work::Delete { .. }))
         && kept(state).all(|(_, other, _)| other.bytes <= state.stores[store].bytes)
+}
+
+/// The clock has stepped: kept stores keep the time that they had left, which is `keep_deleted` at most.
+pub(crate) fn follow_clock(storage: &mut Storage, by: i64) {
+    let latest = storage.state.now.wall.saturating_add(storage.state.settings.keep_deleted);
+    let kept: Vec<_> = kept(&storage.state).map(|(job, store, until)| (job, store.key, until)).collect();
+    for (job, store, until) in kept {
+        let work = Work::Keep { store, until: until.saturating_add_signed(by).min(latest) };
+        storage.record(Record::JobStarted { job, work }, true);
+    }
 }
 
 /// The job of a store that is kept.

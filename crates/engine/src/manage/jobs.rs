@@ -48,7 +48,7 @@ pub(super) fn page(broker: &Broker, from: JobPlace, for_removal: bool, principal
                     id: JobId { store: store.key, uid: first_uid(store), number },
                     kind,
                     destination,
-                    due: scheduled.due,
+                    due: scheduled.due_now(),
                     priority: scheduled.event.priority,
                     repeat: scheduled.repeat.clone(),
                     message,

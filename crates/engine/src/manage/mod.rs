@@ -3,6 +3,7 @@
 mod blocked;
 pub(crate) mod bridges;
 mod browse;
+mod budgets;
 mod compare;
 pub(crate) mod configure;
 mod counts;
@@ -80,6 +81,8 @@ impl Engine {
             message_memory: self.state().bodies.resident(),
             message_memory_limit: self.state().settings.memory,
             disk_full: self.state().disk_full,
+            journal_wait_ms: 0,
+            budgets: budgets::all(&self.broker),
             dead_letter_queue: self.state().settings.dead_letter_queue.clone(),
             jobs: self.state().job_views(|_| true),
         }

@@ -167,7 +167,7 @@ pub(super) fn scheduled_view(
     let excerpt = Excerpt::of(message);
     ScheduledView {
         number,
-        due: scheduled.due,
+        due: scheduled.due_now(),
         taken: event.arrived,
         expires: event.expires,
         priority: event.priority,

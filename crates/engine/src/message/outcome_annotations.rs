@@ -19,7 +19,7 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 /// Bytes of them that a broker keeps at most.
-const MAX_BYTES: u64 = 16 * 1024 * 1024;
+pub(crate) const MAX_BYTES: u64 = 16 * 1024 * 1024;
 /// Bytes that those of one event take besides their own.
 const OVERHEAD: u64 = 128;
 
@@ -33,7 +33,7 @@ pub(crate) struct Added {
 }
 
 impl Added {
-    const fn size(&self) -> u64 {
+    pub(crate) const fn size(&self) -> u64 {
         self.section.len() as u64 + OVERHEAD
     }
 }

@@ -22,7 +22,7 @@ const LONG_STEP: usize = 1024 * 1024;
 /// The two times.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Now {
-    /// Milliseconds since 1970; for expiry and schedules.
+    /// Milliseconds since 1970, by the system clock. It can step in both directions.
     pub wall: WallMs,
     /// Milliseconds since some start, never jumping; for delays.
     pub mono: u64,
@@ -146,8 +146,6 @@ impl Task {
 /// The step under way, the tasks that wait, and the timers.
 #[derive(Debug)]
 pub(crate) struct Work {
-    /// The wall clock was set back: the time of ours and the monotonic time when that was seen.
-    pub(crate) ahead: Option<(WallMs, u64)>,
     /// The time was told before.
     pub(crate) knows_time: bool,
     /// True while records of the journal are read back.
@@ -183,7 +181,6 @@ impl Work {
     /// Nothing to do yet.
     pub(crate) fn new(seed: [u8; 16]) -> Self {
         Self {
-            ahead: None,
             knows_time: false,
             replaying: false,
             entropy: Entropy::new(seed),
@@ -267,6 +264,11 @@ impl Work {
     pub(crate) fn move_wall_timer(&mut self, task: Task, before: WallMs, wall: WallMs) {
         self.end_wall_timer(task, before);
         self.wall_timers.insert((wall, task));
+    }
+
+    /// Whether a timer for a wall-clock time has yet to ring. The time does not say so, because the clock may have gone back since.
+    pub(crate) fn has_wall_timer(&self, task: Task, wall: WallMs) -> bool {
+        self.wall_timers.contains(&(wall, task))
     }
 
     /// Removes the timer of a task for a wall-clock time, if there is one.

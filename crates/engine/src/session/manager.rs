@@ -356,12 +356,12 @@ impl<'a> SessionManager<'a> {
 
     /// One timer serves all sessions: one for each connection that ever ended would stay for weeks.
     pub(super) fn set_timer(&mut self) {
-        let State { sessions, now, .. } = self.state();
+        let crate::storage::Storage { state: State { sessions, .. }, work } = &mut self.broker.storage;
         if let Some(&(at, _)) = sessions.due.first()
-            && (at < sessions.timer || sessions.timer <= now.wall)
+            && (at < sessions.timer || !work.has_wall_timer(Task::Sessions, sessions.timer))
         {
             let before = std::mem::replace(&mut sessions.timer, at);
-            self.broker.storage.work.move_wall_timer(Task::Sessions, before, at);
+            work.move_wall_timer(Task::Sessions, before, at);
         }
     }
 
@@ -391,13 +391,13 @@ impl<'a> SessionManager<'a> {
         true
     }
 
-    /// The clock was set forward: a session without a connection, and its will, keep the time that they had left.
-    fn shift(&mut self, key: SessionKey, by: u64, now: WallMs) {
+    /// The clock has stepped: a session without a connection, and its will, keep the time that they had left.
+    fn shift(&mut self, key: SessionKey, by: i64, now: WallMs) {
         let Some(session) = self.session(key).filter(|session| session.left != 0) else { return };
         if session.will_due != 0 {
-            session.will_due = session.will_due.saturating_add(by);
+            session.will_due = session.will_due.saturating_add_signed(by).max(1);
         }
-        let at = session.left.saturating_add(by).min(now);
+        let at = session.left.saturating_add_signed(by).min(now).max(1);
         self.change(key, SessionChange::Left { at });
         self.watch(key);
     }

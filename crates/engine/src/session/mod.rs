@@ -64,8 +64,8 @@ pub(crate) struct Sessions {
     found: Vec<SessionKey>,
     /// Durable groups that may have lost their last lasting session.
     left_groups: BTreeSet<String>,
-    /// Sessions that were without a connection when the clock was set forward, and by how many milliseconds that was.
-    overtaken: BTreeMap<SessionKey, u64>,
+    /// Sessions that were without a connection when the clock stepped, and by how many milliseconds that was.
+    overtaken: BTreeMap<SessionKey, i64>,
     pub(crate) claims: takeover::Claims,
     /// Sessions with a connection, and the most that there have been at one time.
     connected: u64,
@@ -86,8 +86,8 @@ impl Sessions {
         (self.connected, (self.all.len() as u64).saturating_sub(self.connected), filters)
     }
 
-    /// The clock was set forward. No client has been away for longer by that.
-    pub(crate) fn note_jump(&mut self, by: u64) {
+    /// The clock has stepped. That does not change how long a client has been offline.
+    pub(crate) fn note_step(&mut self, by: i64) {
         for (key, _) in self.all.iter().filter(|(_, session)| session.left != 0) {
             *self.overtaken.entry(*key).or_default() += by;
         }

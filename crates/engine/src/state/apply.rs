@@ -13,6 +13,7 @@ use crate::scheduler::Task;
 use crate::state::State;
 use crate::state::selectors::{UnreadableSelector, check_record, stored_selector};
 use crate::storage::Storage;
+use crate::store::unused::RETIRED;
 use crate::store::{Kind, Store};
 use crate::topic::abroad;
 use crate::transaction::prepared;
@@ -299,6 +300,12 @@ impl Storage {
                 if let Some(store) = self.state.store_mut(store) {
                     store.reserved_below = store.reserved_below.max(below);
                 }
+            }
+            Record::OriginTaken { store: RETIRED, origin, at } => {
+                self.state.retired_origins.keep_until(origin.store, at);
+            }
+            Record::OriginsKnown { store: RETIRED, origin, known } => {
+                self.state.retired_origins.add(origin, &known);
             }
             Record::OriginTaken { store, origin, at } => {
                 let under_way = self.work.step_under_way();

@@ -19,8 +19,20 @@ impl Storage {
         let size = self.state.bodies.hold(event.body, durable);
         let under_way = self.work.step_under_way();
         let is_replayed = self.work.replaying;
+        let is_absolute = event.expires != 0
+            && !is_replayed
+            && self
+                .state
+                .bodies
+                .get(event.body)
+                .is_none_or(postroad_model::message::Message::has_absolute_expiry);
         let Some(store) = self.state.store_mut(key) else { return };
         let id = event.id;
+        if is_absolute {
+            store.durations.note_absolute();
+        } else if !is_replayed && (event.expires != 0 || store.ttl() != 0) {
+            store.note_duration(id);
+        }
         let next = store.next_id;
         store.next_id = next.max(id.saturating_add(1));
         store.bytes += size;

@@ -45,6 +45,7 @@ use postroad_model::definition::Noun;
 use postroad_model::id::{JobKey, JoinKey, ObjectKey, StoreKey};
 use postroad_model::settings::{BrokerSettings, NamedObjectSettings};
 use postroad_selector::Tally;
+use postroad_store::retired_origins::RetiredOrigins;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -122,6 +123,8 @@ pub(crate) struct State {
     pub(crate) outcome_annotation_bytes: u64,
     /// How many stores name a dead event store, by its name.
     pub(crate) dead_event_stores: BTreeMap<String, u32>,
+    /// The origins that unused queues had taken before they were deleted.
+    pub(crate) retired_origins: RetiredOrigins,
     /// The queues that have a trigger.
     pub(crate) triggers: crate::trigger::Triggers,
     pub(crate) readers: Slots<Reader>,
@@ -196,6 +199,7 @@ impl State {
             scheduled: 0,
             outcome_annotation_bytes: 0,
             dead_event_stores: BTreeMap::new(),
+            retired_origins: RetiredOrigins::default(),
             triggers: crate::trigger::Triggers::default(),
             selectors: Tally::default(),
             readers: Slots::default(),

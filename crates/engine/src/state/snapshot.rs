@@ -143,6 +143,9 @@ impl State {
 
         self.access.visit(visit);
         self.send_numbers.visit(visit);
+        for (key, known, until) in self.retired_origins.iter() {
+            crate::store::unused::retiring(key, known.clone(), until).into_iter().for_each(&mut *visit);
+        }
         self.bridge_positions.visit(self.level, visit);
         for (broker, queue) in &self.links.ways {
             visit(Record::WayLearned { broker: broker.to_string(), queue: queue.to_string() });

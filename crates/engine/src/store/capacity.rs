@@ -191,7 +191,7 @@ impl Broker {
         while expired < EXPIRED_PER_TASK && looks < PAGES_PER_TASK && !self.storage.work.is_step_long() {
             let now = self.storage.state.now.wall;
             let store = &mut self.storage.state.stores[key];
-            if store.expiry_timer <= now {
+            if !self.storage.work.has_wall_timer(Task::Expire(key), store.expiry_timer) {
                 store.expiry_timer = 0;
             }
             let Some((at, page)) = store.lifetimes.first() else { return false };

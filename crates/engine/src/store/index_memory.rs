@@ -87,6 +87,11 @@ impl Store {
         self.log.memory(self.weight.extra)
     }
 
+    /// Bytes of its cold pages, if it has dead letters.
+    pub(crate) fn dead_index_bytes(&self) -> u64 {
+        if self.weight.has_dead { self.index_bytes().1 } else { 0 }
+    }
+
     const fn has_backlog(&self) -> bool {
         self.log.len().saturating_mul(SLOT + self.weight.extra) > BACKLOG
     }
@@ -108,19 +113,13 @@ impl Storage {
         let quarter = state.settings.memory / 4;
         let hot_room = state.cool_down_to(quarter.max(LEAST_HOT));
         let (cold, largest) = state.cold_publications();
-        let full = quarter.max(LEAST_COLD);
-        let short = full / 3 * 2;
+        let (full, short) = (cold_limit(state), short_limit(state));
         let level = match cold {
             _ if cold > full => Level::Full,
             _ if cold > short => Level::Short,
             _ => Level::Enough,
         };
-        let dead: u64 = state
-            .stores
-            .awake()
-            .filter(|store| store.weight.has_dead)
-            .map(|store| store.index_bytes().1)
-            .sum();
+        let dead: u64 = state.stores.awake().map(Store::dead_index_bytes).sum();
         let is_full_of_dead = dead > full;
         if is_full_of_dead && !state.index_memory.is_full_of_dead {
             tracing::warn!(
@@ -154,6 +153,16 @@ impl Storage {
         }
         waits
     }
+}
+
+/// The limit for the cold pages of subscriptions, and for those of dead letters.
+pub(crate) fn cold_limit(state: &State) -> u64 {
+    (state.settings.memory / 4).max(LEAST_COLD)
+}
+
+/// The bytes of those of subscriptions from which some publications are refused.
+pub(crate) fn short_limit(state: &State) -> u64 {
+    cold_limit(state) / 3 * 2
 }
 
 /// All who ask within a second get the same time, so that their timers are one.
@@ -210,15 +219,19 @@ impl State {
         limit.saturating_sub(hot)
     }
 
-    /// Bytes of the cold pages with publications, and the store with most of them. Retained ones have a limit of their own.
+    /// Bytes of a store's cold pages with publications. Retained ones have a limit of their own.
+    pub(crate) fn backlog_index_bytes(&self, store: &Store) -> u64 {
+        let has_publications = store.weight.has_texts || store.backlog_of.is_some();
+        if has_publications && Some(store.key) != self.fanout.retained { store.index_bytes().1 } else { 0 }
+    }
+
+    /// Their sum, and the store with most of them.
     fn cold_publications(&self) -> (u64, String) {
         let (mut all, mut largest) = (0, (0, ""));
-        for store in self.stores.awake().filter(|store| Some(store.key) != self.fanout.retained) {
-            if store.weight.has_texts || store.backlog_of.is_some() {
-                let (_, cold) = store.index_bytes();
-                all += cold;
-                largest = largest.max((cold, &*store.name));
-            }
+        for store in self.stores.awake() {
+            let cold = self.backlog_index_bytes(store);
+            all += cold;
+            largest = largest.max((cold, &*store.name));
         }
         (all, shorten(largest.1))
     }

@@ -20,6 +20,11 @@ const COUNT_AFTER: u64 = 2 << 20;
 /// They are also counted after so many milliseconds, if something new was sent.
 const COUNT_EVERY_MS: u64 = 1_000;
 
+/// The limit with this value of `[limits] memory`.
+pub(crate) fn limit(memory: u64) -> u64 {
+    memory.max(LEAST)
+}
+
 /// The memory that message-ids and publish keys of all stores take.
 #[derive(Debug, Default)]
 pub(crate) struct KeyMemory {
@@ -49,7 +54,7 @@ impl KeyMemory {
     /// Counts a message of which its store remembers something, and refuses it while the limit is reached.
     pub(crate) fn check(&self, store: &Store, message: &Message, memory: u64) -> Result<(), Refusal> {
         self.sent.set(self.sent.get() + 2 * (MAP_ENTRY_BYTES + u64::from(message.selectable_bytes())));
-        if self.counted <= memory.max(LEAST) {
+        if self.counted <= limit(memory) {
             return Ok(());
         }
         let text = format!(

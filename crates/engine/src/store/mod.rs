@@ -44,6 +44,7 @@ use postroad_model::id::{BrokerId, EventId, JoinKey, ObjectKey, Origin, StoreKey
 use postroad_model::refusal::Code;
 use postroad_model::settings::{DedupeSettings, PublisherDedupe, StoreType};
 use postroad_record::{IdRange, MadeBy, StoreDefinition, StoredEvent};
+use postroad_store::durations::Durations;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
@@ -103,6 +104,8 @@ pub(crate) struct Store {
     pub copies: Copies,
     /// When events leave by time.
     pub lifetimes: Lifetimes,
+    /// Which of those times move with a step of the clock.
+    pub durations: Durations,
     /// The wall-clock time for which expiry has a timer, 0 if it has none.
     pub expiry_timer: WallMs,
     /// The lowest and the highest event that expired since the readers which stood at such were told.
@@ -232,6 +235,7 @@ impl Store {
             origins: Origins::default(),
             copies: Copies::default(),
             lifetimes: Lifetimes::default(),
+            durations: Durations::default(),
             expiry_timer: 0,
             expired: None,
             stuck_expired: BTreeSet::new(),
@@ -469,8 +473,14 @@ impl Store {
         let by_sender = if event.expires == 0 { WallMs::MAX } else { event.expires };
         match by_store.min(by_sender) {
             WallMs::MAX => 0,
-            at => at,
+            at => self.durations.corrected(event.id, at),
         }
+    }
+
+    /// Notes that the expiry of the newest event stands for a duration.
+    #[inline]
+    pub(crate) fn note_duration(&mut self, id: EventId) {
+        self.durations.note_duration(id, || self.log.first().map_or(id, |entry| entry.event().id));
     }
 
     /// When expiry takes an event that is stored here; `None` if it does not: a queue's consumer holds it (QU-6), or its

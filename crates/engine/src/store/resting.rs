@@ -128,7 +128,7 @@ fn is_unused(store: &Store) -> bool {
         durable_next: _, reserved_below: _, expiry_timer: _, retry_from: _, asked_for_reports: _, sent_up_to: _, marked: _,
         sent_before_start: _, last_after: _, next_arrival: _, counters: _, meters: _,
         // These only describe events, and there are none.
-        weight: _, promised_bytes: _, senders: _, copies: _, lifetimes: _,
+        weight: _, promised_bytes: _, senders: _, copies: _, lifetimes: _, durations: _,
         // Its next change is noted anew.
         noted_in: _,
     } = store;

@@ -32,8 +32,8 @@ const DUE_PER_TASK: usize = 256;
 const READ_TOGETHER: usize = 64;
 /// Numbers that one durable reservation covers.
 const RESERVED_NUMBERS: u64 = 65_536;
-/// Milliseconds after which a full disk is looked at again, or a store that had no room for a repeat.
-const DISK_RETRY_MS: u64 = 1_000;
+/// Milliseconds after which a store that had no room for a repeat is tried again.
+const REPEAT_RETRY_MS: u64 = 1_000;
 /// Milliseconds after which an expired message that found no room where such go is tried again.
 const DEAD_LETTER_RETRY_MS: u64 = 30_000;
 
@@ -50,6 +50,32 @@ pub(crate) struct Scheduled {
     pub at: WallMs,
     /// Its further deliveries.
     pub repeat: Option<Box<Repeat>>,
+    /// Present if its sender gave a delay and not a time, and the broker has not restarted since.
+    delay: Option<Delayed>,
+}
+
+/// The state of a delay, which keeps its length when the clock steps.
+#[derive(Clone, Copy, Debug)]
+struct Delayed {
+    /// The sum of the clock's steps since the message was scheduled, in milliseconds.
+    shift: i64,
+    /// Its expiry stands for a duration, too.
+    moves_expiry: bool,
+}
+
+impl Scheduled {
+    /// When it becomes an event, by the present clock.
+    pub(crate) fn due_now(&self) -> WallMs {
+        self.due.saturating_add_signed(self.delay.map_or(0, |delay| delay.shift))
+    }
+
+    /// When it expires, by the present clock; 0 for never.
+    fn expires_now(&self) -> WallMs {
+        match self.delay.filter(|delay| delay.moves_expiry && self.event.expires != 0) {
+            Some(delay) => self.event.expires.saturating_add_signed(delay.shift).max(1),
+            None => self.event.expires,
+        }
+    }
 }
 
 /// The messages of one store that wait, by their numbers.
@@ -127,6 +153,23 @@ impl Schedule {
         self.next = self.next.max(self.horizon());
     }
 
+    /// The system clock has stepped by so many milliseconds.
+    pub(crate) fn follow_clock(&mut self, by: i64) {
+        for scheduled in self.waiting.values_mut() {
+            if let Some(delay) = &mut scheduled.delay {
+                delay.shift = delay.shift.saturating_add(by);
+            }
+            scheduled.at = look_at(scheduled.due_now(), scheduled.expires_now());
+        }
+        self.by_time = self.waiting.iter().map(|(number, scheduled)| (scheduled.at, *number)).collect();
+    }
+
+    fn note_delay(&mut self, number: u64, moves_expiry: bool) {
+        if let Some(scheduled) = self.waiting.get_mut(&number) {
+            scheduled.delay = Some(Delayed { shift: 0, moves_expiry });
+        }
+    }
+
     fn insert(&mut self, number: u64, scheduled: Scheduled) {
         self.next = self.next.max(number.saturating_add(1));
         if scheduled.on_disk {
@@ -160,18 +203,12 @@ impl Broker {
             let now = self.storage.state.now.wall;
             let store = &mut self.storage.state.stores[key];
             let schedule = &mut store.schedule;
-            if schedule.timer <= now {
+            if !self.storage.work.has_wall_timer(Task::Due(key), schedule.timer) {
                 schedule.timer = 0;
             }
             let Some(&(at, number)) = schedule.by_time.first() else { return false };
             if at > now {
                 self.storage.watch_schedule(key, at);
-                return false;
-            }
-            if self.storage.state.disk_full {
-                self.storage
-                    .work
-                    .wake_at(self.storage.state.now.mono.saturating_add(DISK_RETRY_MS), Task::Due(key));
                 return false;
             }
             if !self.end_wait(key, number) {
@@ -188,7 +225,7 @@ impl Broker {
         else {
             return true;
         };
-        let expires = scheduled.event.expires;
+        let expires = scheduled.expires_now();
         if self.storage.purge_due(key, number) {
             return true;
         }
@@ -212,9 +249,11 @@ impl Broker {
         if (store.has_publish_keys() || !store.is_queue()) && !self.read_due(key, scheduled.event.body) {
             return false;
         }
-        let Scheduled { event, on_disk, due, repeat, .. } = scheduled;
+        let (due, expires) = (scheduled.due_now(), scheduled.expires_now());
+        let is_duration = scheduled.delay.is_some_and(|delay| delay.moves_expiry);
+        let Scheduled { event, on_disk, repeat, .. } = scheduled;
         let (now, mut facts) =
-            (self.storage.state.now.wall, Facts { stays_on_disk: on_disk, ..Facts::of(&event) });
+            (self.storage.state.now.wall, Facts { stays_on_disk: on_disk, expires, ..Facts::of(&event) });
         let mut again = None;
         if let Some(mut repeat) = repeat {
             facts.expires = if repeat.ttl == 0 { 0 } else { now.saturating_add(repeat.ttl) };
@@ -227,7 +266,7 @@ impl Broker {
             again = None;
         }
         if again.is_some() && self.admit_repeat(target, &event, &facts).is_err() {
-            self.storage.state.stores[key].schedule.postpone(number, now.saturating_add(DISK_RETRY_MS));
+            self.storage.state.stores[key].schedule.postpone(number, now.saturating_add(REPEAT_RETRY_MS));
             return true;
         }
         let store = &self.storage.state.stores[target];
@@ -242,11 +281,19 @@ impl Broker {
         self.retain_due(target, event.body, &facts, extra.as_ref());
         if needed {
             self.storage.prove_identity(target);
-            self.store_event(target, event.body, &facts, extra.map(Arc::new));
+            let id = self.store_event(target, event.body, &facts, extra.map(Arc::new));
+            if is_duration && facts.expires != 0 {
+                // The message itself may be on disk only, and can't say so.
+                self.storage.state.stores[target].note_duration(id);
+            }
         }
         if let Some((due, event, repeat)) = again {
+            let is_period = repeat.cron.is_empty();
             self.storage.record(Record::Scheduled { store: key, number, due, event }, on_disk);
             self.storage.record(Record::Repeats { store: key, number, repeat }, on_disk);
+            if is_period {
+                self.storage.state.stores[key].schedule.note_delay(number, false);
+            }
         }
         self.storage.state.bodies.release(event.body, false);
         true
@@ -326,11 +373,12 @@ impl Broker {
 }
 
 impl Storage {
-    /// Takes a message that becomes an event later. The store has room for it.
+    /// Takes a message that becomes an event later. The store has room for it. `is_delay` says that `due` stands for a duration.
     pub(crate) fn take_for_later(
         &mut self,
         key: StoreKey,
         (due, repeat): (WallMs, Option<Box<Repeat>>),
+        is_delay: bool,
         facts: &Facts,
         extra: Option<Arc<Extra>>,
         sent: Sent,
@@ -347,8 +395,13 @@ impl Storage {
             self.write_body(body, false);
         }
         let event = self.state.event(0, body, facts, extra);
-        let at = look_at(due, &event);
+        let at = look_at(due, event.expires);
         self.record(Record::Scheduled { store: key, number, due, event }, durable);
+        if is_delay {
+            let moves_expiry =
+                self.state.bodies.get(body).is_some_and(|message| !message.has_absolute_expiry());
+            self.state.stores[key].schedule.note_delay(number, moves_expiry);
+        }
         if let Some(repeat) = repeat {
             self.record(Record::Repeats { store: key, number, repeat }, durable);
         }
@@ -430,8 +483,10 @@ impl Storage {
         }
         store.remember_id_of(&event, durable);
         store.senders.add(&event, size);
-        let at = look_at(due, &event);
-        store.schedule.insert(number, Scheduled { due, event, on_disk: durable, at, repeat: None });
+        let at = look_at(due, event.expires);
+        store
+            .schedule
+            .insert(number, Scheduled { due, event, on_disk: durable, at, repeat: None, delay: None });
         self.state.scheduled += 1;
     }
 
@@ -536,6 +591,6 @@ fn extra_when_due(state: &State, store: &Store, extra: Extra) -> Extra {
 }
 
 /// When a message is looked at: when it is due, or when its life is over.
-fn look_at(due: WallMs, event: &StoredEvent) -> WallMs {
-    if event.expires == 0 { due } else { due.min(event.expires) }
+fn look_at(due: WallMs, expires: WallMs) -> WallMs {
+    if expires == 0 { due } else { due.min(expires) }
 }

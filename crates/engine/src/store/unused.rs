@@ -2,17 +2,20 @@
 //! browser session, and some programs a topic for each order.
 //!
 //! Rounds look at all queues, then at all channels. One goes when it was quiet in all rounds for the whole time, so use costs nothing.
+//! The origins that a queue has taken outlive it for `dedupe.min_age`, so a late copy is still a duplicate.
 
 use crate::broker::Broker;
 use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
+use crate::store::origins::Verdict;
 use postroad_model::address::{Address, Kind};
 use postroad_model::definition::Definition;
-use postroad_model::id::{EventId, StoreKey};
+use postroad_model::id::{EventId, Origin, StoreKey, StoreUid, WallMs};
 use postroad_model::name::queue_pattern_matches;
-use postroad_record::MadeBy;
+use postroad_record::{KnownOrigins, MadeBy, Record};
+use postroad_store::retired_origins::RetiredOrigins;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
@@ -23,6 +26,8 @@ const ROUNDS: u64 = 4;
 const AT_ONCE: usize = 256;
 /// The number of channels up to which all stay: without its channel, an address that names no kind would mean a queue (ADR-6).
 const FEW_CHANNELS: usize = 4_096;
+/// The store of the records about the origins of deleted queues. No store has this number, so older versions ignore them.
+pub(crate) const RETIRED: StoreKey = StoreKey(u32::MAX);
 
 /// The findings of the rounds.
 #[derive(Debug, Default)]
@@ -66,8 +71,67 @@ impl Storage {
     }
 }
 
+impl State {
+    /// Judges an arrival by the origins that a store has taken, and that earlier queues of its name had.
+    #[inline]
+    pub(crate) fn judge_origin(&self, store: &Store, origin: Origin) -> Verdict {
+        match store.origins.judge(origin) {
+            Verdict::New if store.is_queue() && !store.forgets_origins() => {
+                self.retired_origins.judge(&store.name, origin)
+            }
+            verdict => verdict,
+        }
+    }
+
+    /// The bytes that the origins of deleted queues may take. Beyond them, queues with origins stay.
+    pub(crate) const fn retired_origins_limit(&self) -> u64 {
+        self.settings.client_memory / 2
+    }
+}
+
+/// The records that keep the ids of a deleted queue until a time.
+pub(crate) fn retiring(key: StoreUid, known: KnownOrigins, until: WallMs) -> [Record; 2] {
+    [Record::OriginsKnown { store: RETIRED, origin: key, known }, keeping_until(key, until)]
+}
+
+const fn keeping_until(key: StoreUid, until: WallMs) -> Record {
+    Record::OriginTaken { store: RETIRED, origin: Origin { store: key, event: 0 }, at: until }
+}
+
+impl Storage {
+    /// Keeps the origins of a queue that is about to be deleted.
+    fn retire_origins(&mut self, key: StoreKey) {
+        let store = &self.state.stores[key];
+        let (now, min_age) = (self.state.now.wall, store.dedupe().min_age);
+        let mut records = Vec::new();
+        for (origin, known) in store.origins.known() {
+            let until =
+                known.blocks.iter().map(|block| block.touched).max().unwrap_or(now).saturating_add(min_age);
+            // Its name is needed for a while in any case, see `Storage::place_asked`.
+            let until = until.max(now.saturating_add(self.state.settings.delete_unused_after));
+            records.extend(retiring(RetiredOrigins::key(&store.name, origin), known, until));
+        }
+        records.into_iter().for_each(|record| self.record(record, true));
+    }
+
+    /// Forgets some origins of deleted queues whose time is over; whether there are more.
+    fn forget_retired_origins(&mut self) -> bool {
+        for _ in 0..AT_ONCE {
+            let first = self.state.retired_origins.first();
+            let Some((_, key)) = first.filter(|(until, _)| *until <= self.state.now.wall) else {
+                return false;
+            };
+            self.record(keeping_until(key, 0), true);
+        }
+        true
+    }
+}
+
 /// Does a piece of a round; whether there is more to do.
 pub(crate) fn delete_some(broker: &mut Broker) -> bool {
+    if broker.storage.forget_retired_origins() {
+        return true;
+    }
     let state = &mut broker.storage.state;
     let mut round = std::mem::take(&mut state.unused.round);
     let from = round.after.as_deref().map_or(Bound::Unbounded, Bound::Excluded);
@@ -80,6 +144,7 @@ pub(crate) fn delete_some(broker: &mut Broker) -> bool {
         let Some(is_due) = look_at(state, *key) else { continue };
         if is_due && !round.named.get_or_insert_with(|| named_stores(state)).contains(&**name) {
             tracing::info!(%name, "a {kind} that first use made is deleted: it had no messages and no clients for long");
+            broker.storage.retire_origins(*key);
             broker.delete_store_now(*key);
         } else {
             round.has_more = true;
@@ -95,7 +160,7 @@ pub(crate) fn delete_some(broker: &mut Broker) -> bool {
         return true;
     }
     unused.is_watching = false;
-    if round.has_more {
+    if round.has_more || !broker.storage.state.retired_origins.is_empty() {
         broker.storage.watch_unused();
     }
     false
@@ -115,7 +180,9 @@ fn look_at(state: &mut State, key: StoreKey) -> Option<bool> {
         return None;
     }
     let is_one_of_few = !store.is_queue() && state.channels.len() <= FEW_CHANNELS;
-    if time == 0 || is_one_of_few || !is_quiet(&store, now.wall) {
+    let may_retire = store.is_queue() && state.retired_origins.bytes() < state.retired_origins_limit();
+    let keeps_origins = !store.origins.is_empty() && !may_retire;
+    if time == 0 || is_one_of_few || keeps_origins || !is_quiet(&store, now.wall) {
         state.unused.quiet.remove(&key);
         return Some(false);
     }
@@ -126,7 +193,7 @@ fn look_at(state: &mut State, key: StoreKey) -> Option<bool> {
     Some(now.mono - seen.0 >= time && !state.prepared.sends_to(&store))
 }
 
-/// Whether a store has no message and no client, and remembers nothing. Messages of other brokers would not make it again.
+/// Whether a store has no message and no client, and remembers no message-id.
 fn is_quiet(store: &Store, now: u64) -> bool {
     store.taken() == 0
         && store.consumers.is_empty()
@@ -135,7 +202,6 @@ fn is_quiet(store: &Store, now: u64) -> bool {
         && store.queue().is_none_or(|queue| queue.routes.is_empty())
         && store.channel().is_none_or(|channel| channel.readers.all.is_empty())
         && store.archives_out.is_empty()
-        && store.origins.is_empty()
         && store.message_ids.durable(now, store.publisher_dedupe_window()).next().is_none()
 }
 

@@ -1,10 +1,15 @@
-//! A wall clock that jumps: what has expired stays so, what has not lives on, and delays do not care.
+//! A wall clock that steps: absolute times follow it, and durations keep their length.
 
 use super::Draft;
 use super::broker::Broker;
+use super::script::continue_with;
 use crate::admin::Request;
 use crate::{ConsumerSource, ConsumerSpec, ProducerTarget, Settlement};
+use postroad_amqp_codec::message::{Body, Message, Properties};
+use postroad_amqp_codec::value::Timestamp;
+use postroad_amqp_codec::{Encode, Value};
 use postroad_model::address::Address;
+use postroad_model::message::Incoming;
 use postroad_model::settings::{BrokerSettings, QueueSettings};
 
 const HOUR: u64 = 3_600_000;
@@ -41,49 +46,74 @@ fn got(broker: &Broker, consumer: &str) -> Vec<String> {
     broker.consumers[consumer].got.iter().map(|got| got.text.clone()).collect()
 }
 
-#[test]
-fn a_clock_set_forward_ends_what_has_a_time_and_nothing_else() {
-    let (mut broker, producer) = queue();
-    publish(&mut broker, &producer, "short", Some(60_000));
-    publish(&mut broker, &producer, "long", Some(7_200_000));
-    publish(&mut broker, &producer, "ever", None);
-    broker.set_clock(|wall| wall + HOUR);
-    broker.wait(1);
-    consume(&mut broker, "C");
-    assert_eq!(got(&broker, "C"), ["long", "ever"]);
+/// Sends a message that expires at a time of the clock, as JMS clients do.
+fn publish_until(broker: &mut Broker, producer: &str, name: &str, until: u64) {
+    let properties =
+        Properties { absolute_expiry_time: Some(Timestamp(until.cast_signed())), ..Properties::default() };
+    let body = Body::Value(Value::String(name.into()));
+    let mut bytes = Vec::new();
+    Message { properties: Some(properties), body, ..Message::default() }.encode(&mut bytes);
+    broker.publish(producer, Incoming::parse(&bytes).unwrap());
+    broker.run();
 }
 
+const STEPS: [fn(u64) -> u64; 2] = [|wall| wall + HOUR, |wall| wall - HOUR];
+
 #[test]
-fn a_clock_set_back_revives_nothing_and_does_not_stop_time() {
+fn a_time_to_live_keeps_its_length_and_an_absolute_expiry_follows_the_clock() {
     let (mut broker, producer) = queue();
-    publish(&mut broker, &producer, "gone", Some(60_000));
+    publish(&mut broker, &producer, "short", Some(60_000));
+    publish_until(&mut broker, &producer, "soon", 1_000 * HOUR + 60_000);
+    publish(&mut broker, &producer, "long", Some(120_000));
+    publish_until(&mut broker, &producer, "late", 1_002 * HOUR);
     broker.set_clock(|wall| wall + HOUR);
     broker.wait(1);
-    publish(&mut broker, &producer, "short", Some(60_000));
+    continue_with(&mut broker, "stored q = short long late");
+    publish(&mut broker, &producer, "meanwhile", Some(60_000));
     broker.set_clock(|wall| wall - 2 * HOUR);
-    broker.wait(1);
-    publish(&mut broker, &producer, "later", Some(60_000));
-    publish(&mut broker, &producer, "ever", None);
-    broker.wait(50_000);
-    publish(&mut broker, &producer, "last", Some(60_000));
-    // Time goes at half its pace until the clock has caught up: twice their time is over for the first ones.
-    broker.wait(75_000);
-    consume(&mut broker, "C");
-    assert_eq!(got(&broker, "C"), ["ever", "last"]);
+    continue_with(&mut broker, "wait 59000\nstored q = short long late meanwhile");
+    continue_with(&mut broker, "wait 2000\nstored q = long late\nwait 60000\nstored q = late");
+    broker.check_digest();
 }
 
 #[test]
-fn time_meets_a_clock_that_was_set_back() {
+fn a_corrected_clock_counts_at_once() {
     let (mut broker, producer) = queue();
-    broker.set_clock(|wall| wall - HOUR);
-    broker.wait(1);
-    // Slow for two hours, and then as fast as the clock again.
-    broker.wait(2 * HOUR + 1_000);
-    publish(&mut broker, &producer, "short", Some(60_000));
-    broker.wait(61_000);
-    publish(&mut broker, &producer, "ever", None);
-    consume(&mut broker, "C");
-    assert_eq!(got(&broker, "C"), ["ever"]);
+    for step in STEPS {
+        broker.set_clock(step);
+        broker.wait(2_000);
+    }
+    publish_until(&mut broker, &producer, "order", 1_000 * HOUR + 300_000);
+    continue_with(&mut broker, "wait 295000\nstored q = order\nwait 2000\nstored q =");
+}
+
+#[test]
+fn a_scheduled_delay_keeps_its_length_and_a_delivery_time_follows_the_clock() {
+    for (step, at_once) in STEPS.into_iter().zip(["timed", ""]) {
+        let (mut broker, _) = queue();
+        let until = 1_000 * HOUR + 10_000;
+        continue_with(
+            &mut broker,
+            &format!("publish q delayed{{delay=15000,ttl=20000}} timed{{until={until}}}"),
+        );
+        broker.set_clock(step);
+        continue_with(
+            &mut broker,
+            &format!("wait 14000\nstored q = {at_once}\nwait 1500\nstored q = {at_once} delayed"),
+        );
+        broker.check_digest();
+    }
+}
+
+#[test]
+fn a_deleted_queue_is_kept_through_a_step() {
+    let (mut broker, producer) = queue();
+    publish(&mut broker, &producer, "kept", None);
+    continue_with(&mut broker, "delete q force");
+    broker.set_clock(|wall| wall + 100 * HOUR);
+    broker.wait(60_000);
+    assert_eq!(crate::manage::deleted::kept(broker.engine.state()).count(), 1);
+    broker.check_digest();
 }
 
 #[test]
@@ -107,12 +137,16 @@ fn delays_do_not_follow_the_wall_clock() {
 }
 
 #[test]
-fn a_clock_set_forward_ends_no_session() {
+fn a_session_keeps_its_time_through_a_step() {
+    STEPS.into_iter().for_each(check_session);
+}
+
+fn check_session(step: fn(u64) -> u64) {
     let (mut broker, _) = queue();
     broker.open_session("device", 60);
     broker.cut("device");
     broker.wait(30_000);
-    broker.set_clock(|wall| wall + HOUR);
+    broker.set_clock(step);
     for (ms, is_there) in [(1, true), (29_000, true), (2_000, false)] {
         broker.wait(ms);
         assert_eq!(broker.engine.state().sessions.memory() > 0, is_there, "after {ms} ms");

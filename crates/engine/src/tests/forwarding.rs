@@ -539,6 +539,21 @@ fn a_full_disk_holds_joins_and_publishers() {
     );
 }
 
+#[test]
+fn a_full_disk_lets_a_join_feed_consumers() {
+    check(
+        "channel a
+         queue b
+         join a->b
+         pause a->b
+         publish a 1..3
+         consume C b credit=5
+         disk full
+         resume a->b
+         got C = 1 2 3",
+    );
+}
+
 /// Arrivals that were only in memory are gone after a restart: a join does not seem to be behind by them.
 #[test]
 fn arrivals_that_are_gone_are_no_lag() {

@@ -37,6 +37,7 @@ mod lagging;
 mod large_network;
 mod leaf_subscriptions;
 mod leaves;
+mod leftovers;
 mod link_histories;
 mod links;
 mod meaning;

@@ -94,7 +94,7 @@ fn a_segment_that_is_cleared_again_and_again_fills_no_list() {
     continue_with(&mut broker, "queue q\n publish q 1..50");
     for _ in 0..50 {
         let segments = broker.engine.live_segments().keys().copied().collect();
-        broker.engine.clear_segments(segments);
+        broker.engine.clear_segments(segments, 256 << 10);
         broker.run();
     }
     broker.check_digest();
@@ -170,7 +170,7 @@ fn the_last_messages_are_written_again_so_that_their_segment_is_free() {
     assert!(before.len() > 4, "{before:?}");
     let first = before[0];
     assert_eq!(broker.engine.live_segments()[&first].messages(), 1, "the event of the channel");
-    broker.engine.clear_segments(BTreeSet::from([first, before[1]]));
+    broker.engine.clear_segments(BTreeSet::from([first, before[1]]), 256 << 10);
     broker.run();
     broker.sync();
     assert!(!broker.engine.live_segments().contains_key(&first));

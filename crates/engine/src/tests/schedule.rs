@@ -368,17 +368,13 @@ fn a_queue_that_waits_for_messages_is_not_empty() {
 }
 
 #[test]
-fn a_full_disk_lets_it_wait() {
+fn a_full_disk_delivers_what_it_has_taken() {
     check(
         "queue q
          publish q a{delay=100}
          disk full
          publish q b{delay=100} => DISK_FULL
          wait 500
-         stored q =
-         scheduled q = a
-         disk free
-         wait 1000
          stored q = a",
     );
 }

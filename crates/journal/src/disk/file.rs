@@ -27,6 +27,12 @@ const COPY_ON_WRITE: [u32; 3] = [0x2fc1_2fc1, 0x9123_683e, 0xca45_1a4e];
 /// Free bytes of such a file system that are not counted on: its own figure is an estimate.
 const SLACK: u64 = 32 << 20;
 
+struct FileSystem {
+    /// Bytes.
+    free: u64,
+    copies_on_write: bool,
+}
+
 /// A data folder in the file system.
 #[derive(Debug)]
 pub struct FileDisk {
@@ -76,6 +82,17 @@ impl FileDisk {
     #[must_use]
     pub fn folder(&self) -> &Path {
         &self.folder
+    }
+
+    fn file_system(&self) -> io::Result<Option<FileSystem>> {
+        let system = match rustix::fs::statfs(&self.folder) {
+            // The folder was moved or removed; the next look at its lock says so.
+            Err(rustix::io::Errno::NOENT | rustix::io::Errno::NOSYS) => return Ok(None),
+            system => system?,
+        };
+        let kind = i128::from(system.f_type) & i128::from(u32::MAX);
+        let free = system.f_bavail.saturating_mul(system.f_bsize.try_into().unwrap_or(0));
+        Ok(Some(FileSystem { free, copies_on_write: COPY_ON_WRITE.map(i128::from).contains(&kind) }))
     }
 
     fn create_empty(&self, name: &str) -> io::Result<OpenFile> {
@@ -194,14 +211,12 @@ impl Disk for FileDisk {
     }
 
     fn room_to_overwrite(&self) -> io::Result<Option<u64>> {
-        let system = match rustix::fs::statfs(&self.folder) {
-            // The folder was moved or removed; the next look at its lock says so.
-            Err(rustix::io::Errno::NOENT | rustix::io::Errno::NOSYS) => return Ok(None),
-            system => system?,
-        };
-        let kind = i128::from(system.f_type) & i128::from(u32::MAX);
-        let free = system.f_bavail.saturating_mul(system.f_bsize.try_into().unwrap_or(0));
-        Ok(COPY_ON_WRITE.map(i128::from).contains(&kind).then(|| free.saturating_sub(SLACK)))
+        let system = self.file_system()?.filter(|system| system.copies_on_write);
+        Ok(system.map(|system| system.free.saturating_sub(SLACK)))
+    }
+
+    fn free_space(&self) -> io::Result<Option<u64>> {
+        Ok(self.file_system()?.map(|system| system.free))
     }
 
     fn location(&self, name: &str) -> String {

@@ -366,6 +366,11 @@ impl Disk for MemDisk {
         Ok(Identity(identity))
     }
 
+    fn free_space(&self) -> io::Result<Option<u64>> {
+        let folder = self.folder();
+        Ok(folder.capacity.map(|capacity| capacity.saturating_sub(folder.used())))
+    }
+
     fn room_to_overwrite(&self) -> io::Result<Option<u64>> {
         Ok(self.folder().room_to_overwrite())
     }

@@ -76,6 +76,14 @@ pub trait Disk: fmt::Debug + Send + Sync {
         Ok(None)
     }
 
+    /// Bytes that are free for new files, if that is known.
+    ///
+    /// # Errors
+    /// What the system says.
+    fn free_space(&self) -> io::Result<Option<u64>> {
+        Ok(None)
+    }
+
     /// The folder with the file's name, for messages; the folder alone if `name` is empty.
     fn location(&self, name: &str) -> String;
 }

@@ -226,7 +226,9 @@ fn journal_event(follower: &mut Follower, event: Event) -> Result<(), ServeError
         // Records that wait for room are tried again with each turn.
         Event::Space => {}
         Event::NoSpace => {
-            tracing::error!("the disk is full: this member takes nothing more until there is room");
+            tracing::error!(
+                "the disk is full: this member uses its reserve, and then takes nothing more until there is room"
+            );
         }
         Event::Checkpointed(checkpoint) => match follower.checkpointed(checkpoint) {
             Ok(segments) => tracing::info!(segments, "checkpoint complete, segments freed"),

@@ -1,12 +1,14 @@
 //! The engine loop: one task that drives engine and journal. Commands come in batches, effects go out once what
 //! they promise is durable.
 
+mod calls;
 pub(crate) mod loader;
 pub(crate) mod scheduler;
 
 use crate::clock::{self, Clock};
 use crate::cluster::LeaderTasks;
 use crate::cluster::fencing::Fence;
+use crate::engine_loop::calls::Calls;
 use crate::engine_loop::loader::Loader;
 use crate::engine_loop::scheduler::{Intake, Worker};
 use crate::handoff::Input;
@@ -15,15 +17,12 @@ use crate::handoff::mailbox::EffectSender;
 use crate::observe::Observer;
 use crate::reactor::threads::Pacer;
 use postroad_durable::{Dial, DurableEngine, DurableError, StopMark};
-use postroad_engine::admin::Response;
 use postroad_engine::{Command, ConnId, Now, RemoteRequest};
 use postroad_journal::{Event, Writer};
-use postroad_model::refusal::Refusal;
 use postroad_model::transit::Generation;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::mpsc;
 
 /// Pieces of waiting work done between two looks at the inbox.
 const TASKS_PER_TURN: usize = 64;
@@ -97,7 +96,7 @@ pub(crate) struct EngineLoop {
     intake: Intake,
     admin: mpsc::Receiver<AdminCall>,
     journal_events: mpsc::UnboundedReceiver<Event>,
-    calls: BTreeMap<u64, oneshot::Sender<Result<Response, Refusal>>>,
+    calls: Calls,
     /// An operator asked something in this turn.
     was_asked: bool,
     /// The operator was told that the disk is full.
@@ -173,7 +172,7 @@ impl EngineLoop {
             intake: Intake::default(),
             admin,
             journal_events,
-            calls: BTreeMap::new(),
+            calls: Calls::default(),
             was_asked: false,
             disk_full: false,
             shutdown: Shutdown::Running,
@@ -288,7 +287,9 @@ impl EngineLoop {
     async fn wait(&mut self, inputs: &mut Vec<Input>) -> Result<(), EngineLoopError> {
         let tick = self.leader.as_ref().map(LeaderTasks::deadline);
         let commands = self.intake.next_deadline().map(clock::millis);
-        let deadlines = [self.engine.next_deadline(), self.shutdown_deadline(), tick, commands];
+        // A leader is woken by its tick, and can't answer while it has no lease.
+        let inquiries = if self.leader.is_none() { self.calls.deadline() } else { None };
+        let deadlines = [self.engine.next_deadline(), self.shutdown_deadline(), tick, commands, inquiries];
         let deadline = deadlines.into_iter().flatten().min();
         let deadline = deadline.map(|mono| self.clock.instant(mono));
         let timer = async {
@@ -372,16 +373,30 @@ impl EngineLoop {
         let more = self.engine.run(now, TASKS_PER_TURN) || commands_wait;
         self.engine.flush()?;
         self.pass_on()?;
+        self.log_full_disk();
         Ok(more)
+    }
+
+    fn log_full_disk(&mut self) {
+        let is_full = self.engine.engine().is_disk_full();
+        match (std::mem::replace(&mut self.disk_full, is_full), is_full) {
+            (false, true) => tracing::error!(
+                "the disk is full: publishers are refused until there is room. If it has room, raise the limit on open files"
+            ),
+            (true, false) => tracing::info!("the disk has room again"),
+            _ => {}
+        }
     }
 
     /// Carries out an operator's request; how long that took.
     fn admin_call(&mut self, (request, answer): AdminCall) -> Duration {
         let began = Instant::now();
-        let reply = self.engine.ask(self.clock.now(), request);
+        let now = self.clock.now();
+        let inquired_at = request.is_about_state().then_some(now.mono);
+        let reply = self.engine.ask(now, request);
         let took = began.elapsed();
         self.helpers.observer.timings.request.record(took);
-        self.calls.insert(reply, answer);
+        self.calls.add(reply, answer, inquired_at);
         self.was_asked = true;
         took
     }
@@ -415,12 +430,7 @@ impl EngineLoop {
             self.helpers.pacer.note_effects(effects.len());
             route.send(effects);
         });
-        while let Some(reply) = self.engine.take_reply() {
-            if let Some(call) = self.calls.remove(&reply.number) {
-                // The caller may have gone away; then nobody wants the answer.
-                let _ = call.send(reply.result);
-            }
-        }
+        self.calls.answer(&mut self.engine, || self.clock.mono());
         Ok(())
     }
 
@@ -430,19 +440,8 @@ impl EngineLoop {
                 self.helpers.observer.durable(lsn);
                 self.engine.became_durable(lsn);
             }
-            Event::Space => {
-                if std::mem::take(&mut self.disk_full) {
-                    tracing::info!("the disk has room again");
-                }
-                self.engine.space()?;
-            }
-            Event::NoSpace => {
-                tracing::error!(
-                    "the disk is full: publishers are refused until there is room. If it has room, raise the limit on open files"
-                );
-                self.disk_full = true;
-                self.engine.no_space();
-            }
+            Event::Space => self.engine.space()?,
+            Event::NoSpace => self.engine.no_space(),
             Event::Checkpointed(checkpoint) => match self.engine.checkpointed(checkpoint) {
                 Ok(segments) => tracing::info!(segments, "checkpoint complete, segments freed"),
                 Err(error) => tracing::error!(%error, "segments before a checkpoint can't be freed"),

@@ -168,6 +168,7 @@ impl Visible {
             R::Status(status) => {
                 status.jobs.retain(|job| self.address(&job.object));
                 status.stopped.clear();
+                status.budgets.iter_mut().for_each(|budget| budget.largest.clear());
                 status.unserved.retain(|queue| self.queue(queue));
             }
             // The engine has checked the resource that these are about.

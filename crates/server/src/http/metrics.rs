@@ -11,8 +11,8 @@ use axum::Extension;
 use axum::http::{HeaderMap, header};
 use axum::response::{IntoResponse, Response};
 use postroad_api::{
-    InterestedView, JoinState, JoinView, MachineView, MemberView, ObjectView, RightOn, SiteView, StatusView,
-    StoreCount, StoreKind,
+    BudgetView, InterestedView, JoinState, JoinView, MachineView, MemberView, ObjectView, RightOn, SiteView,
+    StatusView, StoreCount, StoreKind,
 };
 use postroad_model::definition::Right;
 use std::collections::BTreeSet;
@@ -149,6 +149,14 @@ const BROKER: &[Family<StatusView>] = &[
     ("message_memory_limit_bytes", false, "Their limit, above which producers wait", |b| {
         b.message_memory_limit.into()
     }),
+    ("journal_wait_seconds", false, "Time for which a stalled journal has confirmed nothing", |b| {
+        (b.journal_wait_ms / 1_000).into()
+    }),
+];
+
+const BUDGETS: &[Family<BudgetView>] = &[
+    ("budget_used", false, "Amount of a broker-wide budget that is in use", |b| b.used.into()),
+    ("budget_limit", false, "Amount at which the broker refuses more", |b| b.limit.into()),
 ];
 
 /// The leader's view of each member, with the member's number as text.
@@ -276,6 +284,8 @@ impl Page {
         page.table(MEMBERS, &members.iter().collect::<Vec<_>>(), |(number, _)| vec![("member", number)]);
         page.table(SITES, &table.sites.iter().collect::<Vec<_>>(), |site| vec![("site", &site.name)]);
         page.table(BROKER, table.status().as_slice(), |_| Vec::new());
+        let budgets: Vec<_> = table.status().into_iter().flat_map(|status| &status.budgets).collect();
+        page.table(BUDGETS, &budgets, |budget| vec![("budget", &budget.name)]);
         page.table(STORES, stores, |s| vec![("kind", kind_word(s.kind)), ("name", &s.name)]);
         page.table(OBJECTS, objects, |o| {
             vec![("channel", &o.channel), ("owner", &o.owner), ("name", &o.name)]

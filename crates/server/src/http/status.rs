@@ -19,6 +19,9 @@ pub(super) async fn healthz() -> Json<Value> {
 /// The engine answers: recovery is over, and it is not stuck.
 pub(super) async fn readyz(app: App) -> ApiResult<Json<Value>> {
     match tokio::time::timeout(READY_WITHIN, app.admin.ask(ask::status())).await {
+        Ok(Ok(status)) if Duration::from_millis(status.journal_wait_ms) >= READY_WITHIN => {
+            Err(ApiError::unavailable("the journal confirms nothing: look at the broker's disk and its log"))
+        }
         Ok(answer) => Ok(answer.map(|_| Json(json!({ "status": "ready" })))?),
         Err(_) => Err(ApiError::unavailable("the broker is too busy to answer: look at its log")),
     }

@@ -9,12 +9,13 @@ use postroad_api::{Alarm, LinkState, Severity, StoreKind};
 use postroad_model::id::WallMs;
 
 /// All codes.
-pub(crate) const CODES: [&str; 29] = [
+pub(crate) const CODES: [&str; 30] = [
     "CERTIFICATE_EXPIRES",
     "CERTIFICATE_UNUSABLE",
     "DISK_FULL",
     "DISK_LOW",
     "MEMORY_LOW",
+    "BUDGET_LOW",
     "MEMBER_SILENT",
     "MEMBER_DAMAGED",
     "MEMBER_DIFFERS",
@@ -71,6 +72,8 @@ pub(super) fn find(table: &Table) -> Vec<Alarm> {
     }
     let now = table.at();
     alarms.extend([disk_low(table), memory_low(table)].into_iter().flatten());
+    let budgets = table.status().into_iter().flat_map(|status| &status.budgets);
+    alarms.extend(budgets.filter_map(|budget| super::budgets::alarm(budget, now)));
     alarms.extend(of_certificates(&table.certificates, now));
     alarms.extend(table.members.iter().filter_map(|member| silent(member, now)));
     alarms.extend(table.members.iter().flat_map(|member| of_member(member, now)));
@@ -119,6 +122,7 @@ pub(super) fn over(alarm: &Alarm) -> String {
         "CERTIFICATE_UNUSABLE" => "The certificate files can be used again".to_owned(),
         "DISK_FULL" => "The disk has room again".to_owned(),
         "DISK_LOW" => "The disk is not almost full any more".to_owned(),
+        "BUDGET_LOW" => format!("Budget {object} is not almost used up any more"),
         "MEMORY_LOW" => "There is enough memory again".to_owned(),
         _ => format!("Over: {}", alarm.what),
     }

@@ -48,6 +48,7 @@ const SENTENCES: &[(&str, Sentence)] = &[
     ("TRANSACTION_IN_DOUBT", |_, _| "XA transactions are in doubt.".to_owned()),
     ("DISK_LOW", |_, _| "The disk is almost full.".to_owned()),
     ("MEMORY_LOW", |_, _| "Memory is almost used up.".to_owned()),
+    ("BUDGET_LOW", |(count, _), _| counted(count, "budget is", "budgets are", "almost used up.")),
     ("CERTIFICATE_EXPIRES", |(count, _), _| {
         counted(count, "certificate", "certificates", "must be renewed.")
     }),

@@ -9,6 +9,7 @@
 
 mod alarms;
 mod bridges;
+mod budgets;
 mod day;
 mod details;
 mod headline;

@@ -5,12 +5,12 @@ use postroad_model::compatibility::Compatibility;
 use postroad_sim::broker::Sabotage;
 use postroad_sim::profile::{Features, Profile};
 use postroad_sim::run::{Outcome, Plan, run, run_cluster};
-use postroad_sim::{network, sites, topics};
+use postroad_sim::{disks, network, sites, topics};
 use std::process::ExitCode;
 
 const USAGE: &str = "\
 usage: postroad-sim [--seed N] [--operations N] [--runs N] [--compatibility VALUE] [--features LIST]
-                    [--links] [--three] [--shares] [--operators] [--branches] [--topics] [--cluster] [--sites]
+                    [--links] [--three] [--shares] [--operators] [--branches] [--topics] [--cluster] [--sites] [--disks]
                     [--plain] [--twin] [--keep-going] [--trace N] [--sabotage BUG]
 
   --seed N         the first seed (default 1); each further run takes the next one
@@ -25,6 +25,7 @@ usage: postroad-sim [--seed N] [--operations N] [--runs N] [--compatibility VALU
   --topics         users who publish to topics and subscribe to filters, while their rights change
   --cluster        three members in the place of the one broker
   --sites          a cluster at two sites, with planned switches (counted as stops) and forced ones (as starts on another folder)
+  --disks          a broker, a cluster or two sites whose disks fill again and again; it ignores --operations
   --plain          without transactions and shared objects: the histories that seeds gave before there were any
   --twin           every run twice: both must see the same
   --keep-going     go on after a violation
@@ -163,6 +164,7 @@ fn read(mut words: impl Iterator<Item = String>) -> Result<Arguments, String> {
             "--topics" => arguments.run = topics::run,
             "--cluster" => arguments.run = run_cluster,
             "--sites" => arguments.run = sites::run,
+            "--disks" => arguments.run = disks::run,
             "--three" => {
                 arguments.run = network::run;
                 arguments.brokers = 3;

@@ -95,12 +95,12 @@ impl Ledger {
 }
 
 /// The number at the end of a message.
-pub(super) fn number_of(message: &[u8]) -> u64 {
+pub(crate) fn number_of(message: &[u8]) -> u64 {
     message.last_chunk().map_or(0, |number| u64::from_be_bytes(*number))
 }
 
 /// A persistent message with one data section.
-fn message(number: u64, size: u64) -> Box<Incoming> {
+pub(crate) fn message(number: u64, size: u64) -> Box<Incoming> {
     let size = u32::try_from(size).unwrap_or(0);
     let mut bytes = vec![0x00, 0x53, 0x70, 0xc0, 0x02, 0x01, 0x41, 0x00, 0x53, 0x75, 0xb0];
     bytes.extend((size + 8).to_be_bytes());
@@ -242,10 +242,12 @@ impl Leader {
         ledger: &mut Ledger,
         random: &mut Random,
     ) -> Result<(), Violation> {
-        let Self { engine, session, .. } = self;
+        let Self { engine, session, for_guests, .. } = self;
         let (mut effects, mut commands) = (Vec::new(), Vec::new());
         let (generation, conn) = (engine.engine().generation(), session.conn);
-        engine.send_ready(|_, (), ready| effects.extend(ready));
+        engine.send_ready(|to, (), ready| {
+            if to == conn { &mut effects } else { &mut *for_guests }.extend(ready)
+        });
         let numbers = |all: &[u64], first: u64, last: u64| {
             all.iter()
                 .zip(0..)

@@ -13,7 +13,7 @@ use bytes::Bytes;
 use postroad_cluster::{Fault, Group, MemberId, Packet, Sites, Vote};
 use postroad_durable::member::{StateCopy, StateError, StoredEntries};
 use postroad_durable::{DurableEngine, DurableError, OpenedFollower, Reading, Setup, read_messages};
-use postroad_engine::{Engine, Now, Wanted};
+use postroad_engine::{Effect, Engine, Now, Wanted};
 use postroad_journal::{BatchWriter, Checkpoint, Keeper, MemDisk, Options, Reader, Work};
 use postroad_model::compatibility::Compatibility;
 use postroad_model::settings::BrokerSettings;
@@ -70,7 +70,7 @@ impl Program {
 }
 
 /// Does all of a journal's housekeeping, and gives the checkpoints that it has completed.
-fn keep(keeper: &mut Keeper) -> Result<Vec<Checkpoint>, DurableError> {
+pub(crate) fn keep(keeper: &mut Keeper) -> Result<Vec<Checkpoint>, DurableError> {
     let mut completed = Vec::new();
     loop {
         match keeper.work()? {
@@ -101,6 +101,8 @@ pub(super) struct Leader {
     keeper: Keeper,
     reader: Reader,
     pub(super) session: Session,
+    /// The effects for other connections than the session's.
+    pub(super) for_guests: Vec<Effect>,
     stored: BTreeMap<MemberId, StoredEntries>,
     /// It hands over, at most until this time.
     resigns_at: Option<u64>,
@@ -255,6 +257,7 @@ impl Machine {
                 keeper,
                 reader,
                 session,
+                for_guests: Vec::new(),
                 stored,
                 resigns_at: None,
             }));

@@ -14,6 +14,7 @@
 //! has the workload and its ledger, and `operator` the switches and the faults.
 
 mod clients;
+pub(crate) mod hosted;
 mod machine;
 mod operator;
 #[cfg(test)]

@@ -572,7 +572,9 @@ pub(crate) fn take_back(
     // The brokers on its way remember its origin, and would take it for a copy.
     extra.origin = extra.origin.map(|origin| origin.under_name("returned"));
     let hold = place.and_then(|id| store.log.get(id)).map(|entry| entry.hold());
-    let is_known = extra.origin.is_some_and(|origin| store.origins.judge(origin) == Verdict::Duplicate);
+    let is_known = extra
+        .origin
+        .is_some_and(|origin| broker.storage.state.judge_origin(store, origin) == Verdict::Duplicate);
     if is_known || hold.is_some_and(|hold| !matches!(hold, Hold::Given(_))) {
         // One of the brokers was restored from a copy, or an operator has had the message sent again.
         return Ok(());

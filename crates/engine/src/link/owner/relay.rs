@@ -180,7 +180,7 @@ pub(crate) fn hear_question(storage: &mut Storage, conn: ConnId, mut question: A
     }
     let Some(queue) = queue else { return };
     if is_member.unwrap_or_else(|| circle_of(state, &question.queue).contains(&asking)) {
-        question.origins.retain(|origin| state.stores[queue].origins.judge(*origin) != Verdict::New);
+        question.origins.retain(|origin| state.judge_origin(&state.stores[queue], *origin) != Verdict::New);
         hear_reply(storage, question);
     }
 }

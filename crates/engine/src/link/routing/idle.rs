@@ -107,8 +107,8 @@ fn give_some(broker: &mut Broker, key: StoreKey, from: EventId) -> (usize, Event
     for _ in 0..LOOKS {
         let state = &broker.storage.state;
         let entry = state.stores[key].log.first_from(at);
-        let entry = entry
-            .filter(|it| it.event().id < end && it.event().arrived.saturating_add(delay) <= state.now.wall);
+        let entry =
+            entry.filter(|it| it.event().id < end && it.event().arrived.abs_diff(state.now.wall) >= delay);
         let Some((event, hold)) = entry.map(|entry| (entry.event().clone(), entry.hold())) else {
             return (given, 0);
         };

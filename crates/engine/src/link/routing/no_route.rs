@@ -133,7 +133,7 @@ fn way_out(state: &mut State, event: &StoredEvent, to: &str) -> Option<(StoreKey
     if let Some(onward) = way_without(state, to, &transit.path) {
         return Some((onward, Arc::clone(extra)));
     }
-    let has_waited = state.now.wall.saturating_sub(event.arrived) >= PATIENCE_MS;
+    let has_waited = state.now.wall.abs_diff(event.arrived) >= PATIENCE_MS;
     let back = way_without(state, to, &[]).filter(|_| has_waited)?;
     let transit = Some(Arc::new(Transit { path: Vec::new(), ..transit.clone() }));
     Some((back, Arc::new(Extra { transit, ..Extra::clone(extra) })))
