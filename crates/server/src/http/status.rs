@@ -22,6 +22,9 @@ pub(super) async fn readyz(app: App) -> ApiResult<Json<Value>> {
         Ok(Ok(view)) if view.lacks_voters => Err(ApiError::unavailable(
             "fewer members vote than [cluster] min_voters requires: start the other members",
         )),
+        Ok(Ok(status)) if Duration::from_millis(status.journal_wait_ms) >= READY_WITHIN => {
+            Err(ApiError::unavailable("the journal confirms nothing: look at the broker's disk and its log"))
+        }
         Ok(answer) => Ok(answer.map(|_| Json(json!({ "status": "ready" })))?),
         Err(_) => Err(ApiError::unavailable("the broker is too busy to answer: look at its log")),
     }
