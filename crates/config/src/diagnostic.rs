@@ -172,11 +172,13 @@ pub(crate) struct Sink<'t> {
     found: RefCell<Vec<(Span, Diagnostic)>>,
     /// The keys that the readers ask for. They are collected only for the reference.
     pub(crate) declared: Option<RefCell<Vec<crate::reference::Declared>>>,
+    /// The value that `[broker]` names. It decides how patterns are read.
+    pub(crate) compatibility: std::cell::Cell<postroad_model::compatibility::Compatibility>,
 }
 
 impl<'t> Sink<'t> {
     pub(crate) fn new(source: Source<'t>) -> Self {
-        Self { source, found: RefCell::default(), declared: None }
+        Self { source, found: RefCell::default(), declared: None, compatibility: std::cell::Cell::default() }
     }
 
     pub(crate) fn error(&self, code: Code, at: Span, message: impl Into<String>, advice: impl Into<String>) {

@@ -5,7 +5,9 @@ use crate::reference::Declared;
 use crate::source::{Located, Span, offset_in_string};
 use crate::value::{self, quote};
 use crate::variables::OPEN;
+use postroad_model::definition::Noun;
 use postroad_model::fields::{self, Bounds, Fault, Kind, Members, Settings, Word};
+use postroad_model::pattern;
 use postroad_model::refusal::Code;
 use postroad_model::suggest;
 use postroad_selector::Selector;
@@ -250,6 +252,7 @@ impl<'t> Table<'t> {
                 }
             }
         }
+        self.read_patterns(S::NOUN, &mut values);
         let settings = fields::merge_held(&base.settings, values).unwrap_or_else(|faults| {
             faults.iter().for_each(|fault| self.fault(fault));
             base.settings.clone()
@@ -260,6 +263,15 @@ impl<'t> Table<'t> {
             self.fault(fault);
         }
         Base { settings, lines }
+    }
+
+    /// Converts the patterns among settings to their stored form, and reports those that have no effect.
+    fn read_patterns(&self, noun: Noun, values: &mut Members) {
+        let faults = pattern::convert(noun, values, self.sink.compatibility.get());
+        faults.iter().for_each(|fault| self.fault(fault));
+        if faults.is_empty() && noun != Noun::Policy {
+            pattern::doubts(noun, values.clone()).iter().for_each(|doubt| self.warn(doubt));
+        }
     }
 
     /// Reports a selector that does not parse at its place inside the text.

@@ -268,4 +268,15 @@ behaviours! {
         before: "A link's `include` does not limit a connection that its peer opens under another link name.",
         after: "Such a connection carries only what the links defined for that peer include.",
     }
+    PatternSpellings("pattern-spellings", V0_5, Scope::CommandLine) {
+        before: "A pattern in another spelling, such as `order.>` for topics, is stored as written and matches only that very name. \
+            The response and `check` warn.",
+        after: "A pattern in a request or in the configuration file matches in both spellings, or is refused with the right one. \
+            Stored definitions keep their meaning.",
+    }
+    ChannelsTakePublications("channels-take-publications", V0_5, Scope::AllListeners) {
+        before: "The subscribers of a defined channel get publications of linked brokers only through joins and interest settings.",
+        after: "They get them as subscribers of a plain topic do, unless the channel has interest settings or a join to another \
+            broker, here or at a neighbour. Set `can_receive` on a channel that a filtered join feeds from further away.",
+    }
 }

@@ -18,6 +18,7 @@ pub mod login;
 pub mod message;
 pub mod message_id;
 pub mod name;
+pub mod pattern;
 pub mod percent;
 pub mod properties;
 pub mod refusal;

@@ -70,6 +70,7 @@ pub(super) fn broker(mut table: Table<'_>, config: &mut Config) {
         broker.default_xmitq = queue.value;
     }
     broker.compatibility = compatibility(&mut table);
+    table.sink.compatibility.set(broker.compatibility.unwrap_or_default());
     set(&mut broker.routing, table.word("routing"));
     set(&mut broker.leaf, table.boolean("leaf"));
     set(&mut broker.use_advertised, table.boolean("use_advertised"));

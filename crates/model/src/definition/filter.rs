@@ -1,6 +1,7 @@
 //! Which destinations may cross a link, and how far.
 
 use crate::name::{queue_pattern_matches, topic_pattern_matches};
+use crate::pattern::{Pattern, Purpose};
 use postroad_topics::{DOTTED, has_wildcards};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -36,7 +37,7 @@ pub enum DestinationKind {
 pub struct DestinationPattern {
     /// Queues or topics.
     pub kind: DestinationKind,
-    /// The pattern: orders.> for queues, news/# for topics, +/$dots/PRICE.> for topics with levels between dots.
+    /// The pattern: orders.> for queues; news/# or PRICE.> for topics.
     #[schemars(extend("x-is" = "name"))]
     #[serde(rename = "match")]
     pub pattern: String,
@@ -69,23 +70,8 @@ impl DestinationPattern {
     /// The correction for a pattern that is written in another syntax, and so matches only a destination with this very name.
     #[must_use]
     pub fn misspelling(&self) -> Option<String> {
-        let dotted = self.pattern.strip_prefix(DOTTED);
-        let is_dotted = dotted.is_some() || self.kind == DestinationKind::Queue;
-        let ((separator, one, rest), (_, other_one, other_rest)) =
-            if is_dotted { (DOTS, SLASHES) } else { (SLASHES, DOTS) };
-        let text = dotted.unwrap_or(&self.pattern);
-        let is_partial = |level: &str| level.len() > 1 && (level.contains(one) || level.contains(rest));
-        let advice = if text.contains("://") {
-            "write the name without its prefix".to_owned()
-        } else if !text.split(['.', '/']).any(|level| level == other_one || level == other_rest) {
-            text.split(separator)
-                .any(is_partial)
-                .then(|| format!("a wildcard must be a whole level between '{separator}'"))?
-        } else if is_dotted {
-            "write * for one level between dots, and > for the rest".to_owned()
-        } else {
-            format!("write + and # for levels between slashes, or '{DOTTED}{text}' for levels between dots")
-        };
+        let purpose = if self.kind == DestinationKind::Queue { Purpose::Queues } else { Purpose::Topics };
+        let advice = Pattern::advice_for(&self.pattern, purpose)?;
         Some(format!("the pattern '{}' is not the wildcard that it looks like: {advice}", self.pattern))
     }
 

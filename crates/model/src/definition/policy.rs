@@ -41,10 +41,10 @@ pub struct PolicySettings {
     /// Queue pattern, such as PAY.> or orders.*.eu.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub queue: Option<String>,
-    /// Channel pattern, such as rates/# or +/eu.
+    /// Channel pattern, such as rates/# or PRICE.>.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub channel: Option<String>,
-    /// Pattern of the topics or channels to whose durable and shared subscriptions it applies, such as news/#.
+    /// Pattern of the topics or channels to whose durable and shared subscriptions it applies, such as news/# or PRICE.>.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub topic: Option<String>,
     /// Whether clients may auto-create matching queues or channels. Not set: the table auto_create decides.

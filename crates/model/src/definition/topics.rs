@@ -139,7 +139,7 @@ pub enum Form {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct SubscriptionSettings {
-    /// Topic, or a filter with + and #; required.
+    /// Topic, or a pattern such as news/# or order.*.eu; required.
     pub topic: String,
     /// Destination queue; required. Write QUEUE@BROKER for a queue of another broker.
     pub to: String,

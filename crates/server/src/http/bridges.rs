@@ -5,7 +5,7 @@ use super::answers::Large;
 use super::body::{JsonBody, Names, NoParams, Params};
 use super::errors::ApiResult;
 use super::paging::PageParams;
-use super::settings::{drop_name, settings};
+use super::settings::{drop_name, with_patterns};
 use super::shapes;
 use crate::handoff::admin::{AdminError, Change};
 use axum::Json;
@@ -49,7 +49,8 @@ pub(super) async fn put(
     JsonBody(mut body): JsonBody,
 ) -> ApiResult<HttpResponse> {
     drop_name(&name, &mut body)?;
-    let (wanted, change) = (settings(&name, &BridgeSettings::default(), &body)?, app.admin.change().await);
+    let wanted = with_patterns(&app, &name, &BridgeSettings::default(), body)?;
+    let change = app.admin.change().await;
     discard.check(&change, &name, &wanted.outlets()).await?;
     changed(&app, change, ask::put_definition(name, wanted.wrap())).await
 }
@@ -63,7 +64,8 @@ pub(super) async fn alter(
 ) -> ApiResult<HttpResponse> {
     drop_name(&name, &mut body)?;
     let change = app.admin.change().await;
-    let wanted: BridgeSettings = settings(&name, &change.read(ask::settings(name.clone())).await?, &body)?;
+    let wanted: BridgeSettings =
+        with_patterns(&app, &name, &change.read(ask::settings(name.clone())).await?, body)?;
     discard.check(&change, &name, &wanted.outlets()).await?;
     changed(&app, change, ask::put_definition(name, wanted.wrap())).await
 }

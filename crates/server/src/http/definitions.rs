@@ -5,7 +5,7 @@ use super::answers::Large;
 use super::body::{JsonBody, Names, NoParams, Params};
 use super::errors::ApiResult;
 use super::paging::PageParams;
-use super::settings::{drop_name, settings};
+use super::settings::{drop_name, with_patterns};
 use super::shapes;
 use crate::handoff::admin::Change;
 use axum::Json;
@@ -40,7 +40,7 @@ pub(super) async fn put<S: Plain + Send>(
     JsonBody(mut body): JsonBody,
 ) -> ApiResult<HttpResponse> {
     drop_name(&name, &mut body)?;
-    let definition = settings(&name, &S::default(), &body)?.wrap();
+    let definition = with_patterns(&app, &name, &S::default(), body)?.wrap();
     changed(app.admin.change().await, ask::put_definition(name, definition)).await
 }
 
@@ -54,7 +54,7 @@ pub(super) async fn alter<S: Plain + Send>(
     drop_name(&name, &mut body)?;
     let change = app.admin.change().await;
     let held: S = change.read(ask::settings(name.clone())).await?;
-    let definition = settings(&name, &held, &body)?.wrap();
+    let definition = with_patterns(&app, &name, &held, body)?.wrap();
     changed(change, ask::put_definition(name, definition)).await
 }
 

@@ -2,7 +2,7 @@
 
 use super::body::{JsonBody, Names, NoParams, Params};
 use super::errors::{ApiError, ApiResult};
-use super::settings::{drop_name, settings};
+use super::settings::{drop_name, settings, with_patterns};
 use super::{App, shapes, warnings};
 use crate::handoff::admin::Change;
 use crate::startup::define::{refusal_of_discards, until_policies_applied};
@@ -35,7 +35,7 @@ pub(super) async fn put(
     JsonBody(mut body): JsonBody,
 ) -> ApiResult<HttpResponse> {
     drop_name(&name, &mut body)?;
-    let policy = settings(&name, &PolicySettings::default(), &body)?;
+    let policy = with_patterns(&app, &name, &PolicySettings::default(), body)?;
     change(&app, app.admin.change().await, name, Some(policy), params).await
 }
 
@@ -49,7 +49,7 @@ pub(super) async fn alter(
     drop_name(&name, &mut body)?;
     let turn = app.admin.change().await;
     let held: PolicySettings = turn.read(ask::settings(name.clone())).await?;
-    let policy = settings(&name, &held, &body)?;
+    let policy = with_patterns(&app, &name, &held, body)?;
     change(&app, turn, name, Some(policy), params).await
 }
 

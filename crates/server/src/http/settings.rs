@@ -1,8 +1,9 @@
 //! Settings from JSON, as the model reads them, so that a refusal can say which one is wrong.
 
 use super::errors::{ApiError, ApiResult};
-use super::warnings;
+use super::{App, warnings};
 use postroad_model::fields::{self, Described, Fault, Members, Settings};
+use postroad_model::pattern;
 use serde_json::{Value, json};
 
 /// `base` with the members of `body` merged into it (RFC 7396: `null` brings back the default). `owner` is what the body
@@ -25,6 +26,17 @@ pub(super) fn merge<S: Described>(owner: &str, object: &str, base: &S, body: &Me
 /// As [`merge`].
 pub(super) fn settings<S: Settings>(name: &str, base: &S, body: &Members) -> ApiResult<S> {
     merge(&S::NOUN.named(name), name, base, body)
+}
+
+/// The same for a definition that may have patterns. They get their stored form.
+///
+/// # Errors
+/// As [`merge`], and `BAD_VALUE` for a pattern that has none.
+pub(super) fn with_patterns<S: Settings>(app: &App, name: &str, base: &S, mut body: Members) -> ApiResult<S> {
+    match pattern::convert(S::NOUN, &mut body, app.info.compatibility).first() {
+        Some(fault) => Err(refusal(&S::NOUN.named(name), name, fault)),
+        None => settings(name, base, &body),
+    }
 }
 
 fn refusal(owner: &str, object: &str, fault: &Fault) -> ApiError {
