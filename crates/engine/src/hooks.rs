@@ -1,4 +1,4 @@
-//! An index of the direct calls from the message path (`message`, `store`, `queue`, `channel`, `ingest`, `scheduler`) into the
+//! An index of the direct calls from the message path (`message`, `store`, `queue`, `channel`, `subscription`, `ingest`, `scheduler`) into the
 //! features (`link`, `topic`, `session`, `manage`, `report`, `trigger`), grouped by their cause. `cargo xtask tidy` keeps it complete.
 //!
 //! It only re-exports, and is no boundary: features are also reached indirectly, through `state`, `client` and `access`.

@@ -34,6 +34,7 @@ mod session;
 mod state;
 mod storage;
 mod store;
+mod subscription;
 #[cfg(test)]
 mod tests;
 mod topic;

@@ -6,7 +6,8 @@
 use crate::workspace::Workspace;
 
 const ENGINE: &str = "crates/engine/src";
-const MESSAGE_PATH: [&str; 6] = ["message", "store", "queue", "channel", "ingest", "scheduler"];
+const MESSAGE_PATH: [&str; 7] =
+    ["message", "store", "queue", "channel", "subscription", "ingest", "scheduler"];
 const FEATURES: [&str; 6] = ["link", "topic", "session", "manage", "report", "trigger"];
 /// The fields of `State` that features own.
 const FEATURE_STATE: [&str; 3] = ["links", "topics", "sessions"];

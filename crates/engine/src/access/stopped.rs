@@ -28,12 +28,12 @@ impl Engine {
         let state = self.state();
         let mut stopped: Vec<StoppedView> = subscriptions(state).collect();
         for link in state.links.table.values() {
-            let reasons = inherited_filters(state, link).into_iter().chain(link.settings.exclude_warnings());
-            stopped.extend(reasons.map(|reason| StoppedView {
-                noun: "link".to_owned(),
-                name: link.name.to_string(),
-                reason,
-            }));
+            let view = |reason| StoppedView { noun: "link".to_owned(), name: link.name.to_string(), reason };
+            stopped.extend(inherited_filters(state, link).map(view));
+        }
+        for ((noun, name), defined) in &state.definitions {
+            let view = |reason| StoppedView { noun: noun.as_str().to_owned(), name: name.clone(), reason };
+            stopped.extend(postroad_model::pattern::warnings(&defined.definition).into_iter().map(view));
         }
         stopped
     }

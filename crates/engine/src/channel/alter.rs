@@ -1,12 +1,12 @@
 //! Named objects that an operator changes: their settings, name or position (OP-3 to OP-5).
 
-use crate::channel::named_object::ObjectName;
 use crate::channel::page_counts::PageCounts;
 use crate::channel::reader::{ReaderKey, Who};
 use crate::scheduler::Task;
 use crate::state::State;
 use crate::state::selectors::stored_selector;
 use crate::storage::Storage;
+use crate::subscription::identity::SubscriptionId;
 use postroad_model::id::{EventId, ObjectKey, StoreKey};
 use postroad_model::settings::NamedObjectSettings;
 use postroad_record::IdRange;
@@ -24,9 +24,10 @@ impl Storage {
         done: Vec<IdRange>,
     ) {
         let Some(object) = self.state.objects.get(&key) else { return };
-        let (reader_key, before) = (object.reader, ObjectName::of(object));
+        let (reader_key, before) = (object.reader, SubscriptionId::of(object));
         self.leave_group(reader_key);
         self.state.leave_tail(reader_key);
+        self.release_backlog(reader_key);
         self.state.object_names.remove(&before);
         let Some(object) = self.state.objects.get_mut(&key) else { return };
         (object.name, object.settings) = (name, settings.into());
@@ -39,7 +40,7 @@ impl Storage {
         let selector = object.settings.selector.as_deref().or(object.bound.as_deref());
         let filter = stored_selector(selector);
         let (earlier, is_paused) = (earlier_selectors(&object.settings), !object.settings.enabled);
-        let after = ObjectName::of(object);
+        let after = SubscriptionId::of(object);
         self.state.object_names.insert(after, key);
         let backlog = self.state.backlogs.get(&key).copied();
         if let Some(reader) = self.state.readers.get_mut(reader_key) {

@@ -102,19 +102,9 @@ impl Storage {
     /// Puts an event into the queue of a shared object. Both records are in one step, so that a crash neither loses nor
     /// doubles it.
     pub(crate) fn fill(&mut self, key: ReaderKey, queue: StoreKey, id: EventId) {
-        let reader = &self.state.readers[key];
-        // Invariant: only the reader of a named object has a queue.
-        let object = &self.state.objects[&reader.who.object().expect("the reader is a named object's")];
         // An earlier reader may have evicted the event.
-        let Some(entry) = self.state.stores[reader.store].log.get(id) else { return };
-        let (object, durable) = (object.key, object.settings.persistent && entry.on_disk());
-        let (mut event, after) = (entry.event().clone(), entry.after());
-        if reader.is_session() {
-            // Its numbers are dense, because packet ids are made of them.
-            event.id = self.state.store(queue).map_or(id, |queue| queue.next_id);
-        }
-        self.copy_into(queue, event, after, durable);
-        self.record(Record::ObjectMoved { object, low: id + 1, done: Vec::new() }, durable);
+        let entry = self.state.stores[self.state.readers[key].store].log.get(id).cloned();
+        self.fill_run(key, queue, entry.as_slice());
     }
 
     /// The same for a run of events, which the reader wants all.

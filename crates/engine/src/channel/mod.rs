@@ -2,18 +2,18 @@
 
 pub(crate) mod alter;
 pub(crate) mod backlog_count;
-pub(crate) mod expiry;
 pub(crate) mod fanout;
 pub(crate) mod fill;
 pub(crate) mod named_object;
 pub(crate) mod outcome;
 pub(crate) mod page_counts;
 pub(crate) mod reader;
-pub(crate) mod retry;
+pub(crate) mod retention;
 
 use crate::broker::Broker;
 use crate::channel::fanout::absent::Absence;
 use crate::channel::reader::{Attempts, Pending, Position, Reader, ReaderKey, Readers, Who};
+use crate::channel::retention::Candidates;
 use crate::client::deliver::DeliveredFrom;
 use crate::client::run;
 use crate::command::ConsumerKey;
@@ -25,12 +25,10 @@ use crate::scheduler::budget::CHEAP;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
-use crate::store::event_log::Entry;
 use crate::view::View;
 use postroad_model::id::{EventId, JoinKey, StoreKey, WallMs};
 use postroad_model::refusal::Code;
 use postroad_model::settings::{ChannelSettings, Retention, StoreType};
-use postroad_record::Removal;
 
 /// Events that one task of fan-out offers at most.
 const OFFERS_PER_TASK: usize = 64;
@@ -41,8 +39,6 @@ const READS_PER_TASK: usize = OFFERS_PER_TASK + 1;
 const RUN_FROM: u64 = 8;
 /// Readers that one task of fan-out serves in runs at most.
 const RUNS_PER_TASK: usize = 128;
-/// Events that one task looks at to remove what nobody needs.
-const TRIMMED_PER_TASK: usize = 512;
 
 /// The parts of a channel besides its events.
 #[derive(Debug)]
@@ -57,13 +53,16 @@ pub(crate) struct Channel {
     pub offers: u64,
     /// When the latest of them was, in wall-clock milliseconds; 0: none since the start.
     pub last_offer: WallMs,
+    /// The events that may be unneeded although an older one is needed.
+    pub candidates: Candidates,
 }
 
 impl Channel {
     /// A channel without readers.
     #[must_use]
     pub(crate) fn new(settings: ChannelSettings, first_id: EventId) -> Self {
-        Self { settings, readers: Readers::default(), offered: first_id - 1, offers: 0, last_offer: 0 }
+        let (readers, candidates) = Default::default();
+        Self { settings, readers, offered: first_id - 1, offers: 0, last_offer: 0, candidates }
     }
 
     /// Whether events go as soon as nobody needs them.
@@ -204,10 +203,14 @@ impl Broker {
         if let Who::Join(_) = reader.who {
             return self.storage.look_later(key, id);
         }
-        if id < reader.begin
-            || self.storage.state.is_own(key, id)
-            || (self.storage.state.is_expired(reader.store, id) && !self.storage.state.wants_expired(key, id))
+        if id < reader.begin || (reader.no_local.is_some() && !self.storage.state.found_reader_wants(key, id))
         {
+            return;
+        }
+        if self.storage.state.is_expired(reader.store, id) {
+            if self.storage.state.wants_expired(key, id) {
+                self.storage.look_later(key, id);
+            }
             return;
         }
         if reader.fills_queue {
@@ -319,6 +322,9 @@ impl Broker {
             match (next, consumer) {
                 (Next::Looked, _) if self.storage.state.turn.have_looked_enough() => return true,
                 (Next::Looked, _) => {}
+                (Next::New(id) | Next::Gone(id), _) if self.storage.state.wants_expired(key, id) => {
+                    self.storage.state.readers[key].leave_to_expiry(id);
+                }
                 (Next::Gone(id), _) => self.storage.finish_undelivered(key, id),
                 (Next::New(id) | Next::Again(id), Some(consumer))
                     if !is_paused && self.has_window(consumer) =>
@@ -385,40 +391,6 @@ impl Broker {
             hooks::Reporter::new(self).read(key, &[(tag, id)]);
             self.storage.finish_for_reader(key, &[(tag, id)]);
         }
-    }
-
-    /// Removes what nobody needs from a channel with `retention = "interest"`; whether there is more to do.
-    pub(crate) fn trim(&mut self, key: StoreKey) -> bool {
-        let store = &self.storage.state.stores[key];
-        let channel = store.expect_channel();
-        if !channel.keeps_by_interest() {
-            return false;
-        }
-        let (need, now) = (channel.lowest_need(), self.storage.state.now.wall);
-        // Where what expires is to be kept, expiry removes it, not the lack of need (`dead_event_store`).
-        let expires = |entry: &Entry| {
-            let leaves = store.leaves_at(entry.event());
-            store.dead_event_store().is_some() && leaves != 0 && leaves <= now
-        };
-        let state = &self.storage.state;
-        let has_groups = !state.fanout.absent.is_empty() && state.fanout.log == Some(key);
-        let (mut ids, mut looks) = (Vec::new(), 0);
-        let mut at = if has_groups { state.fanout.absent.swept() } else { 0 };
-        while let Some(entry) = store.log.first_from(at).filter(|entry| entry.event().id < need) {
-            if looks == TRIMMED_PER_TASK {
-                break;
-            }
-            looks += 1;
-            at = entry.event().id + 1;
-            if !(expires(entry) || (has_groups && state.is_kept_for_group(key, entry.event().id))) {
-                ids.push(entry.event().id);
-            }
-        }
-        if has_groups {
-            self.storage.state.fanout.absent.sweep_to(at);
-        }
-        self.take_out(key, &ids, Removal::Unneeded);
-        looks == TRIMMED_PER_TASK && (has_groups || !ids.is_empty())
     }
 }
 
@@ -500,10 +472,16 @@ impl Storage {
         if listed == need {
             return;
         }
+        // Other readers finish events one by one.
+        let copies = is_join || reader.fills_queue || reader.backlog.is_some();
         let Some(channel) = self.state.store_mut(store).and_then(|s| s.channel_mut()) else { return };
         channel.readers.list(key, listed, need, is_join);
-        if channel.keeps_by_interest() {
-            self.work.schedule(Task::Trim(store));
+        if !channel.keeps_by_interest() {
+            return;
+        }
+        self.work.schedule(Task::Trim(store));
+        if let Some(first) = listed.filter(|first| copies && !self.state.is_kept_for_group(key, *first)) {
+            self.release(store, first, need.map_or(EventId::MAX, |need| need.saturating_sub(1)));
         }
     }
 
@@ -535,15 +513,6 @@ impl State {
             channel.offers += 1;
             channel.last_offer = now;
         }
-    }
-
-    /// Whether a no-local reader's own client published the event (AM-10).
-    pub(crate) fn is_own(&self, key: ReaderKey, id: EventId) -> bool {
-        let reader = &self.readers[key];
-        let Some(own) = &reader.no_local else { return false };
-        let entry = self.store(reader.store).and_then(|s| s.log.get(id));
-        let publisher = entry.and_then(|e| e.event().extra.as_ref()?.client_id());
-        publisher == Some(own.as_str())
     }
 
     /// Takes a reader out of the channel's index of readers at the tail.
@@ -632,8 +601,7 @@ impl State {
         let wanted = (!self.is_expired(reader.store, id) || self.wants_expired(key, id))
             && !reader.done.contains(id)
             && !reader.pending().contains_key(&id)
-            && (!reader.is_selective() || self.reader_matches(key, id))
-            && !self.is_own(key, id);
+            && (!reader.skips_some() || self.reader_matches(key, id));
         if !wanted {
             self.index_skipped(store, reader.equality(), id);
         }

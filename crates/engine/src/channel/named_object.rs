@@ -1,10 +1,8 @@
 //! Named objects: broker-side memory of where a subscriber is. Exclusive ones.
 
-use crate::access::Clearance;
-use crate::admin::{ConsumerView, ObjectView};
 use crate::broker::Broker;
 use crate::channel::page_counts::PageCounts;
-use crate::channel::reader::{Pending, Position, Reader, ReaderKey, Who};
+use crate::channel::reader::{Pending, Position, ReaderKey, Who};
 use crate::collections::ranges::push_id;
 use crate::command::{ConnId, ConsumerKey, LinkNo};
 use crate::effect::Effect;
@@ -13,22 +11,16 @@ use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
-use crate::store::event_log::Entry;
 use crate::store::sent_marks::SentMarks;
+use crate::subscription::identity::SubscriptionId;
 use postroad_model::id::{EventId, ObjectKey, StoreKey, WallMs};
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::settings::{AckPolicy, NamedObjectSettings, ObjectType, Start};
-use postroad_record::{IdRange, MadeBy, Owner, Record, StoredEvent};
-use std::fmt::Write as _;
+use postroad_record::{IdRange, MadeBy, Owner, Record};
 use std::sync::Arc;
 
 /// Stands for the number of a delivery where an event is finished without one: that finishes no earlier event (EX-4).
 pub(crate) const NO_DELIVERY: u64 = u64::MAX;
-/// Stands for the channel in the names of clients' subscriptions, which hold for the whole broker.
-const ANY_CHANNEL: StoreKey = StoreKey(0);
-
-/// Events that a look at an object counts as stranded at most.
-const STRANDED_LOOKS: usize = 10_000;
 
 /// A named object.
 #[derive(Debug)]
@@ -77,34 +69,6 @@ pub(crate) struct Object {
     pub last_read: WallMs,
     /// Events owed in pages that it has not reached, as far as they were counted.
     pub page_counts: PageCounts,
-}
-
-/// The key of a named object (NO-7): native names are unique on a channel, a client's in the client.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct ObjectName {
-    /// The channel of a native object.
-    pub store: Option<StoreKey>,
-    /// The owner.
-    pub owner: Owner,
-    /// Its name.
-    pub name: String,
-    /// True for a client's shared subscription that ends with its last consumer: a durable one of the same name is
-    /// another object.
-    pub volatile: bool,
-}
-
-impl ObjectName {
-    /// The identity of an object.
-    #[must_use]
-    pub(crate) fn new(store: StoreKey, owner: &Owner, name: &str) -> Self {
-        let store = matches!(owner, Owner::Native).then_some(store);
-        Self { store, owner: owner.clone(), name: name.to_owned(), volatile: false }
-    }
-
-    /// The identity of this object.
-    pub(super) fn of(object: &Object) -> Self {
-        Self { volatile: object.is_volatile(), ..Self::new(object.store, &object.owner, &object.name) }
-    }
 }
 
 impl Object {
@@ -174,38 +138,6 @@ impl Object {
             Owner::Client(_) | Owner::Global => AckPolicy::Individual,
         })
     }
-
-    /// `owner/name` with separators and control characters percent-encoded (NO-7).
-    #[must_use]
-    pub(crate) fn id(&self) -> String {
-        format!("{}/{}", encode(&self.owner_text()), encode(&self.name))
-    }
-
-    /// `native` or `client:ID`.
-    #[must_use]
-    pub(crate) fn owner_text(&self) -> String {
-        match &self.owner {
-            Owner::Native => "native".into(),
-            Owner::Client(id) => format!("client:{id}"),
-            Owner::Global => "global".into(),
-        }
-    }
-}
-
-fn encode(text: &str) -> String {
-    let mut out = String::with_capacity(text.len());
-    for c in text.chars() {
-        if c == '/' || c == '%' || c.is_control() {
-            let mut bytes = [0; 4];
-            for byte in c.encode_utf8(&mut bytes).bytes() {
-                // Invariant: writing to a String can't fail.
-                let _ = write!(out, "%{byte:02X}");
-            }
-        } else {
-            out.push(c);
-        }
-    }
-    out
 }
 
 impl Broker {
@@ -304,100 +236,6 @@ impl Broker {
         let text = format!("named object '{name}' is in use{by}: {advice}");
         Refusal::new(Code::ObjectInUse, name, text)
     }
-
-    /// An object as operators see it, with the events that it owes.
-    pub(crate) fn object_view(&self, key: ObjectKey, created: bool, backlog: u64) -> Option<ObjectView> {
-        let object = self.storage.state.objects.get(&key)?;
-        let reader = self.storage.state.readers.get(object.reader)?;
-        let store = self.storage.state.store(object.store)?;
-        let offered = store.channel()?.offered;
-        let low = reader.lowest_need().unwrap_or(offered + 1);
-        if let Some(queue) = self.storage.state.backlog(key) {
-            return Some(self.shared_view(object, store, queue, (created, backlog)));
-        }
-        Some(ObjectView {
-            id: object.id(),
-            name: object.name.clone(),
-            owner: object.owner_text(),
-            channel: object.channel_name(store),
-            created,
-            created_by: made_by_text(object.made_by),
-            settings: NamedObjectSettings { inheritance: None, ..(*object.settings).clone() },
-            sources: Default::default(),
-            inheritance: Default::default(),
-            bound_selector: None,
-            last_event_id: low.saturating_sub(1),
-            outstanding_events: -1,
-            backlog,
-            in_delivery: reader.delivered(),
-            stranded: passed_over(store, reader),
-            skipped_events: object.skipped,
-            redelivered: object.redelivered,
-            dead_lettered: object.dead_lettered,
-            delivered: object.delivered,
-            acknowledged: object.acknowledged,
-            oldest_ms: self.storage.state.age_of(store.log.first_from(low)),
-            last_read_time: Some(object.last_read).filter(|time| *time != 0),
-            last_write_time: store.channel().map(|channel| channel.last_offer).filter(|time| *time != 0),
-            consumers: reader.consumer.and_then(|t| self.consumer_view(t)).into_iter().collect(),
-            jobs: self.storage.state.job_views(|job| job.object() == Some(key)),
-        })
-    }
-
-    /// A shared object as operators see it. What its reader has yet to look at is `unread`.
-    fn shared_view(
-        &self,
-        object: &Object,
-        channel: &Store,
-        queue: &Store,
-        (created, unread): (bool, u64),
-    ) -> ObjectView {
-        let (kept, oldest_kept) = self.storage.state.kept_for(object.reader);
-        let (outstanding, oldest) = (queue.log.len() + kept, queue.log.oldest().or(oldest_kept));
-        let first = oldest.map_or(object.low, |(id, _)| id);
-        ObjectView {
-            id: object.id(),
-            name: object.name.clone(),
-            owner: object.owner_text(),
-            channel: object.channel_name(channel),
-            created,
-            created_by: made_by_text(object.made_by),
-            settings: NamedObjectSettings { inheritance: None, ..(*object.settings).clone() },
-            sources: Default::default(),
-            inheritance: Default::default(),
-            bound_selector: object.bound.clone(),
-            last_event_id: first.saturating_sub(1),
-            outstanding_events: i64::try_from(outstanding).unwrap_or(i64::MAX),
-            backlog: unread + queue.log.len(),
-            in_delivery: queue.queue().map_or(0, |queue| queue.delivered),
-            stranded: self.stranded(queue.key, STRANDED_LOOKS),
-            skipped_events: object.skipped,
-            redelivered: queue.counters.redelivered_total,
-            dead_lettered: queue.counters.dead_lettered_total,
-            delivered: queue.counters.delivered_total,
-            acknowledged: queue.counters.acked_total,
-            oldest_ms: oldest.map(|(_, arrived)| self.storage.state.now.wall.saturating_sub(arrived)),
-            last_read_time: queue.queue().map(|queue| queue.last_read).filter(|time| *time != 0),
-            last_write_time: channel.channel().map(|channel| channel.last_offer).filter(|time| *time != 0),
-            consumers: queue
-                .consumers
-                .iter()
-                .filter(|it| self.clients.consumers[**it].flow.is_none())
-                .filter_map(|consumer| self.consumer_view(*consumer))
-                .collect(),
-            jobs: self.storage.state.job_views(|job| job.store() == Some(queue.key)),
-        }
-    }
-
-    pub(crate) fn consumer_view(&self, key: ConsumerKey) -> Option<ConsumerView> {
-        let consumer = self.clients.consumers.get(key)?;
-        let client = &self.clients.conns.get(&consumer.conn)?.client;
-        Some(ConsumerView {
-            client_id: client.id.clone(),
-            address: client.address.clone(),
-            window: consumer.window(self.storage.state.settings.max_window),
-        })
-    }
 }
 
 impl Storage {
@@ -410,7 +248,7 @@ impl Storage {
             channel.readers.objects += 1;
         }
         let (key, store) = (object.key, object.store);
-        let name = ObjectName::of(&object);
+        let name = SubscriptionId::of(&object);
         self.state.object_names.insert(name, object.key);
         let reader = object.reader;
         self.state.objects.insert(key, Box::new(object));
@@ -430,13 +268,14 @@ impl Storage {
         self.work.end_timer(Task::Lapse(key));
         let Some(object) = self.state.objects.remove(&key) else { return };
         self.state.jobs.retain(|_, job| job.object() != Some(key));
-        self.state.object_names.remove(&ObjectName::of(&object));
+        self.state.object_names.remove(&SubscriptionId::of(&object));
         self.drop_reader(object.reader);
     }
 
     /// Takes a reader out of its channel.
     pub(crate) fn drop_reader(&mut self, key: ReaderKey) {
         self.state.leave_tail(key);
+        self.release_backlog(key);
         let Some(reader) = self.state.readers.remove(key) else { return };
         self.state.freed_outcome_annotations(reader.outcome_annotations.bytes());
         let Some(channel) = self.state.store_mut(reader.store).and_then(|s| s.channel_mut()) else { return };
@@ -519,7 +358,7 @@ impl Storage {
                 self.state.freed_outcome_annotations(freed);
             }
             self.list_need(key);
-            return;
+            return self.release_finished(key, closed.iter().map(|&(_, id)| id));
         };
         let cumulative = self.state.objects.get_mut(&object).is_some_and(|object| {
             object.acknowledged += closed.len() as u64;
@@ -562,6 +401,17 @@ impl Storage {
         let durable = persistent && (finished.iter().any(on_disk) || passes_some());
         self.record(Record::ObjectMoved { object, low, done }, durable);
         self.list_need(key);
+        self.release_finished(key, finished.iter().copied());
+    }
+
+    /// Records that an object is not to get an event of its channel. Its position stays.
+    pub(crate) fn skip_event(&mut self, key: ObjectKey, id: EventId, on_disk: bool) {
+        let object = &self.state.objects[&key];
+        let (reader, low, durable) = (object.reader, object.low, on_disk && object.settings.persistent);
+        self.state.readers[reader].forgive(id);
+        self.state.readers[reader].passed.remove(id, id);
+        self.record(Record::ObjectMoved { object: key, low, done: vec![(id, id)] }, durable);
+        self.list_need(reader);
     }
 
     /// Events, ascending, leave the channel by time or capacity before these objects were done with them (RET-6). What an
@@ -585,22 +435,6 @@ impl Storage {
 }
 
 impl State {
-    /// The object with this identity.
-    pub(crate) fn find_object(&self, store: StoreKey, owner: &Owner, name: &str) -> Option<ObjectKey> {
-        self.object_names.get(&ObjectName::new(store, owner, name)).copied()
-    }
-
-    /// A client's durable subscription.
-    pub(crate) fn find_durable(&self, owner: &Owner, name: &str) -> Option<ObjectKey> {
-        self.find_object(ANY_CHANNEL, owner, name)
-    }
-
-    /// A client's shared subscription that is not durable.
-    pub(crate) fn find_volatile(&self, owner: &Owner, name: &str) -> Option<ObjectKey> {
-        let name = ObjectName { volatile: true, ..ObjectName::new(ANY_CHANNEL, owner, name) };
-        self.object_names.get(&name).copied()
-    }
-
     /// Takes what an acknowledgement finishes out of what the reader owes, ascending.
     fn take_finished(&mut self, key: ReaderKey, closed: &[(u64, EventId)], cumulative: bool) -> Vec<EventId> {
         let reader = &mut self.readers[key];
@@ -648,12 +482,7 @@ impl State {
             matches!(reader.pending().get(&id), Some(Pending::Returned(_))) || reader.passed.contains(id);
         // Readers by the thousand may have to be asked. A count of what they missed is not worth that others wait.
         let matches = || self.turn.have_looked_enough() || self.reader_matches(key, id);
-        (waits && matches() && !self.is_own(key, id)) || owed
-    }
-
-    /// How long an event has been here, in milliseconds.
-    fn age_of(&self, entry: Option<&Entry>) -> Option<u64> {
-        entry.map(|entry| self.now.wall.saturating_sub(entry.event().arrived))
+        (waits && matches()) || owed
     }
 
     /// The attached consumer of an object.
@@ -664,88 +493,6 @@ impl State {
         }
         self.readers.get(self.objects.get(&key)?.reader)?.consumer
     }
-
-    /// Whether a reader owes an event that is stored: it holds it, or has still to look at it.
-    pub(crate) fn is_pending_for(&self, key: ReaderKey, id: EventId) -> bool {
-        let reader = &self.readers[key];
-        if reader.pending().contains_key(&id) || reader.passed.contains(id) {
-            return true;
-        }
-        let ahead = matches!(reader.position, Position::Behind(at) if id >= at);
-        ahead && !reader.done.contains(id) && self.reader_matches(key, id) && !self.is_own(key, id)
-    }
-
-    /// Whether the user of a subscription may not have a publication on this topic, though its filter matches (AU-8).
-    fn is_withheld(&self, reader: &Reader, topic: &str) -> bool {
-        match reader.cleared {
-            Some((at, Clearance::All)) if at == self.definitions_changed => return false,
-            Some((at, Clearance::None)) if at == self.definitions_changed => return true,
-            _ => {}
-        }
-        let object = reader.who.object().and_then(|object| self.objects.get(&object));
-        let topics = object.and_then(|object| object.settings.topics.as_ref());
-        topics
-            .is_some_and(|topics| self.withholds(&topics.user, topic) || self.check_filling(topics).is_err())
-    }
-
-    /// Whether an event is one that the reader is to have.
-    pub(crate) fn reader_matches(&self, key: ReaderKey, id: EventId) -> bool {
-        let reader = &self.readers[key];
-        let entry = self.store(reader.store).and_then(|s| s.log.get(id));
-        entry.is_some_and(|entry| self.reader_wants(key, entry.event()))
-    }
-
-    /// The same for an event that need not lie in the reader's channel.
-    pub(crate) fn reader_wants(&self, key: ReaderKey, event: &StoredEvent) -> bool {
-        let reader = &self.readers[key];
-        let has_topic = |filter: &Arc<str>| {
-            if reader.is_session() {
-                let has = self.fanout.filters.has(topic_of(event), &key);
-                self.note_steps();
-                has
-            } else {
-                postroad_topics::matches(filter, topic_of(event))
-            }
-        };
-        reader.topics.as_ref().is_none_or(has_topic) && self.wants_besides_topic(key, event)
-    }
-
-    /// Whether a reader that the index of topics has found for an event of its channel wants it.
-    pub(crate) fn found_reader_wants(&self, key: ReaderKey, id: EventId) -> bool {
-        let entry = self.stores[self.readers[key].store].log.get(id);
-        entry.is_some_and(|entry| self.wants_besides_topic(key, entry.event()))
-    }
-
-    /// Whether rights, selector and options of a reader let an event pass.
-    pub(crate) fn wants_besides_topic(&self, key: ReaderKey, event: &StoredEvent) -> bool {
-        let reader = &self.readers[key];
-        if reader.is_session()
-            && !reader.who.object().is_some_and(|object| hooks::session_wants(self, object, event))
-        {
-            return false;
-        }
-        if reader.topics.is_some()
-            && self.is_withheld(reader, topic_of(event))
-            && event.id >= reader.permitted_below
-        {
-            return false;
-        }
-        let Some(filter) = reader.filter_of(event.id) else { return true };
-        // Where the message is not in memory only those come here who can't wait for it: it counts as wanted.
-        let Some(message) = self.bodies.get(event.body) else { return true };
-        self.turn.passes(filter, &crate::view::View::new(message, event))
-    }
-}
-
-/// The topic of a publication; empty for other events.
-fn topic_of(event: &StoredEvent) -> &str {
-    event.extra.as_ref().and_then(|extra| extra.topic.as_deref()).unwrap_or_default()
-}
-
-/// Events that a reader owes and its present consumer is not offered, looking at a bounded number of them.
-fn passed_over(store: &Store, reader: &Reader) -> u64 {
-    let stored = |(first, last)| store.log.from(first).take_while(move |entry| entry.event().id <= last);
-    reader.passed.iter().flat_map(stored).take(STRANDED_LOOKS).count() as u64
 }
 
 /// The word for who made a definition.

@@ -14,7 +14,7 @@ use crate::effect::Step;
 use crate::message::outcome_annotations::OutcomeAnnotations;
 use postroad_model::id::{EventId, JoinKey, ObjectKey, StoreKey};
 use postroad_model::refusal::Code;
-use postroad_record::IdRange;
+use postroad_record::{IdRange, StoredEvent};
 use postroad_selector::{Equality, Selector};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -234,6 +234,30 @@ impl Reader {
         self.filter.is_some() || self.topics.is_some() || !self.earlier.is_empty()
     }
 
+    /// Whether it is selective, or leaves out the publications of its own client.
+    pub(crate) fn skips_some(&self) -> bool {
+        self.is_selective() || self.no_local.is_some()
+    }
+
+    /// Whether it leaves out an event because its own client has published that (AM-10).
+    pub(crate) fn is_own(&self, event: &StoredEvent) -> bool {
+        let publisher = || event.extra.as_ref()?.client_id();
+        self.no_local.as_deref().is_some_and(|own| publisher() == Some(own))
+    }
+
+    /// Whether its consumer has an event, or a transaction has.
+    pub(crate) fn holds(&self, id: EventId) -> bool {
+        matches!(self.pending.get(&id), Some(Pending::Delivered(_) | Pending::Enlisted))
+    }
+
+    /// It continues behind an expired event, and owes that until expiry has dead-lettered it.
+    pub(crate) fn leave_to_expiry(&mut self, id: EventId) {
+        self.refuse(id);
+        if self.position == Position::Behind(id) {
+            self.position = Position::Behind(id + 1);
+        }
+    }
+
     /// It goes on at an event, and looks again at what it owes from there on. It has no consumer.
     pub(crate) fn move_to(&mut self, low: EventId, done: Vec<IdRange>) {
         self.waits_for = self.waits_for.max((low < self.begin).then(|| self.begin - 1));
@@ -251,16 +275,12 @@ impl Reader {
 
     /// Whether it is to have all events from its position on, and none before.
     pub(crate) fn wants_all(&self) -> bool {
-        !self.is_selective()
-            && self.no_local.is_none()
-            && self.pending.is_empty()
-            && self.passed.is_empty()
-            && self.done.is_empty()
+        !self.skips_some() && self.pending.is_empty() && self.passed.is_empty() && self.done.is_empty()
     }
 
     /// Whether its consumer gets each new event as it comes, so that a run can deliver them.
     pub(crate) fn takes_runs(&self) -> bool {
-        let picks = self.is_selective() || self.no_local.is_some() || !self.done.is_empty();
+        let picks = self.skips_some() || !self.done.is_empty();
         let repeats = !self.returned.is_empty() || !self.attempts.is_empty();
         !(picks || repeats || self.is_paused || self.fills_queue || self.backlog.is_some())
     }

@@ -6,7 +6,6 @@ use crate::access::Subject;
 use crate::access::requests::Operator;
 use crate::admin::{Resend, Response, Selection, StoreKind, Stuck};
 use crate::broker::Broker;
-use crate::channel::retry::Retry;
 use crate::client::consume::parse_selector;
 use crate::ingest::arrive::Arrival;
 use crate::ingest::client::Sent;
@@ -17,6 +16,8 @@ use crate::report::Reporter;
 use crate::state::State;
 use crate::store::Store;
 use crate::store::dead_letter::is_of_peer;
+use crate::subscription::identity::is_for_filled_queue;
+use crate::subscription::retry::Retry;
 use crate::view::View;
 use postroad_model::address::{Address, Kind};
 use postroad_model::definition::Right;
@@ -262,7 +263,7 @@ fn place_of_dead(event: &StoredEvent) -> Result<Address, Refusal> {
         let text = "it is no dead letter, so nothing says where it belongs: forward it";
         return Err(Refusal::new(Code::IllegalState, "", text));
     };
-    if dead.component.starts_with("subscription:") {
+    if is_for_filled_queue(dead) {
         return Address::parse(&dead.dest, Some(Kind::Queue));
     }
     if let Some(topic) = topic_from_link(event) {

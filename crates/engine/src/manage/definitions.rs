@@ -14,6 +14,7 @@ use crate::topic;
 use crate::topic::settings;
 use postroad_model::definition::{BridgeSettings, Definition, Noun, Plain};
 use postroad_model::name::shorten;
+use postroad_model::pattern;
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::suggest::{NEIGHBOURS, did_you_mean, nearest};
 use postroad_record::{MadeBy, Record};
@@ -134,11 +135,14 @@ pub(super) fn definition_response(
     let unserved = if noun == Noun::Link { links::unservable_queue(state, name) } else { None };
     let warning = unserved.or_else(|| leads_nowhere(state, name, &defined.definition));
     let warnings = warning.map(|refusal| refusal.message).into_iter();
-    let warnings = warnings.chain(topics::topic_warnings(state, noun, name));
+    let mut of_topics = pattern::warnings(&defined.definition);
+    if of_topics.is_empty() {
+        of_topics = topics::topic_warnings(state, noun, name);
+    }
+    let warnings = warnings.chain(of_topics);
     let bridge = BridgeSettings::unwrap(&defined.definition);
     let warnings = warnings.chain(bridge.into_iter().flat_map(|bridge| bridges::warnings(state, bridge)));
     let link = state.links.named(name).filter(|_| noun == Noun::Link);
-    let warnings = warnings.chain(link.into_iter().flat_map(|link| link.settings.exclude_warnings()));
     let warnings =
         warnings.chain(link.and_then(|link| crate::link::peer::filters::inherited_filters(state, link)));
     let warnings = warnings.chain(state.user_warning(noun, name, created)).collect();

@@ -89,7 +89,9 @@ fn said_of<'a>(state: &'a State, channel: &'a str) -> impl Iterator<Item = (&'a 
     let network = state.links.network.as_ref();
     let key = Key::Channel(channel.into());
     let links = state.links.table.values().filter(|link| link.conn.is_some());
-    links.filter_map(move |link| Some((link.neighbour_name()?, network?.said(link.peer()?, &key)?)))
+    let said =
+        links.filter_map(move |link| Some((link.neighbour_name()?, network?.said(link.peer()?, &key)?)));
+    said.filter(|(_, entry)| !crate::topic::open::is_routed_entry(state, channel, entry))
 }
 
 fn interested_view(here: &State, channel: &str, to: &str, known: &Neighbour<'_>) -> InterestedView {

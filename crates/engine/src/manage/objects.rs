@@ -5,13 +5,14 @@ use crate::admin::{Change, Response, Selection, StoreKind, changed};
 use crate::broker::Broker;
 use crate::channel::backlog_count::Asked;
 use crate::channel::fanout::TOPICS;
+use crate::channel::named_object::Object;
 use crate::manage::{configure, stores};
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
 use postroad_model::definition::{Noun, SubscriptionSettings};
 use postroad_model::fields::Settings;
-use postroad_model::id::ObjectKey;
+use postroad_model::id::{ObjectKey, StoreKey};
 use postroad_model::name::check_object_name;
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::settings::NamedObjectSettings;
@@ -174,28 +175,39 @@ fn check_same(
     Err(Refusal::new(Code::ObjectExists, name, text))
 }
 
+/// The subscription that a list shows with these names. `channel` may be its topic filter. `owner` is a client id; a blank one also
+/// means the subscriptions that clients without an id share.
 pub(super) fn object_key(
     state: &State,
     channel: &str,
     owner: Option<String>,
     name: &str,
 ) -> Result<ObjectKey, Refusal> {
-    // The channel of a subscription to topics is its filter.
-    let store =
-        stores::store_key(state, StoreKind::Channel, channel).or_else(|none| state.fanout.log.ok_or(none))?;
-    // No client that has subscriptions of its own is without an id.
-    let of_client = |id: String| if id.is_empty() { Owner::Global } else { Owner::Client(id) };
-    let owner = owner.map_or(Owner::Native, of_client);
-    let found = state.find_object(store, &owner, name).or_else(|| state.find_volatile(&owner, name));
-    let reads_it = |key: &ObjectKey| {
-        let object = &state.objects[key];
-        // Rights were checked for that name.
-        (object.store == store && (state.fanout.log != Some(store) || channel == TOPICS))
-            || object.settings.topics.as_ref().is_some_and(|topics| topics.filter == channel)
+    let named = stores::store_key(state, StoreKind::Channel, channel);
+    let logs: Vec<StoreKey> = named.iter().copied().chain(state.fanout.log).collect();
+    if logs.is_empty() {
+        named?;
+    }
+    // Permissions were checked for that name.
+    let reads_it = |object: &Object| match &object.settings.topics {
+        Some(topics) => topics.filter == channel || channel == TOPICS,
+        None => logs.contains(&object.store),
     };
-    found.filter(reads_it).ok_or_else(|| {
-        let known = state.objects.values().filter(|object| object.store == store).map(|object| &*object.name);
-        let hint = did_you_mean(nearest(name, known.take(NEIGHBOURS)));
+    let owners = match owner {
+        None => vec![Owner::Native],
+        Some(id) if id.is_empty() => vec![Owner::Global, Owner::Client(id)],
+        Some(id) => vec![Owner::Client(id)],
+    };
+    let mut found = owners.iter().flat_map(|owner| {
+        let durable = logs.iter().filter_map(move |log| state.find_object(*log, owner, name));
+        durable.chain(state.find_volatile(owner, name))
+    });
+    found.find(|key| reads_it(&state.objects[key])).ok_or_else(|| {
+        let others = || state.objects.values().filter(|object| reads_it(object)).take(NEIGHBOURS);
+        let hint = match others().find(|object| object.name == name) {
+            Some(object) => format!(" of that owner: name the owner '{}' (--owner)", object.owner_text()),
+            None => did_you_mean(nearest(name, others().map(|object| &*object.name))),
+        };
         let text = format!("channel '{channel}' has no named object '{name}'{hint}");
         Refusal::new(Code::ObjectNotFound, format!("{channel}::{name}"), text)
     })

@@ -11,7 +11,7 @@ use crate::state::State;
 use crate::state::apply::first_id;
 use crate::state::inherit::without_inheritance;
 use crate::store::Store;
-use crate::topic::abroad;
+use crate::topic::{abroad, open};
 use postroad_model::definition::Noun;
 use postroad_model::fields::Settings;
 use postroad_model::id::{EventId, JobKey, JoinKey, StoreKey};
@@ -39,7 +39,12 @@ pub(super) fn put_channel(
     if key.is_none() {
         super::bridges::subscribe_all(broker);
     }
-    if was_topic && let Response::Store(view) = &mut response {
+    let state = &broker.storage.state;
+    let is_closed = !open::takes_publications(state, &state.stores[state.channels[name.as_str()]]);
+    if was_topic
+        && is_closed
+        && let Response::Store(view) = &mut response
+    {
         view.warnings.push(abroad::closed_warning(&name));
     }
     Ok(response)

@@ -89,6 +89,8 @@ pub(crate) enum Task {
     ApplyRules,
     /// Delete queues that first use made, and that nobody uses any more.
     DeleteUnused,
+    /// Deletes the auto-created channels of idle topics.
+    DeleteIdleTopics,
     /// Publish wills and end sessions of MQTT clients that did not come back.
     Sessions,
     /// Go through what waits for a broker that is retired.
@@ -126,6 +128,7 @@ impl Task {
             | Self::Lapse(_)
             | Self::LapseAll
             | Self::DeleteUnused
+            | Self::DeleteIdleTopics
             | Self::Request(_)
             | Self::Compact
             | Self::Spill

@@ -1,12 +1,12 @@
 //! Filters of lasting sessions that are subscriptions of the network. The session only remembers such a filter, behind [`NETWORK`], and the
 //! client's adapter reads the subscription as it reads a shared one. A session at another broker takes the filter over.
 
-use crate::channel::named_object::ObjectName;
 use crate::command::{ConnId, IfOther};
 use crate::session::manager::SessionManager;
 use crate::session::{Subscription, groups};
 use crate::state::State;
 use crate::storage::Storage;
+use crate::subscription::identity::SubscriptionId;
 use crate::topic::network::register::{Life, Register};
 use crate::topic::network::{self, attach};
 use crate::topic::settings::before_wildcards;
@@ -49,7 +49,7 @@ pub(super) fn note_filter(storage: &mut Storage, client: &str, filter: &str) {
 /// The subscriptions of the network that sessions of a client have made, each with its filter as a session has it.
 fn subscriptions_of(state: &State, client: &str) -> Vec<(ObjectKey, String)> {
     let owner = Owner::Client(client.to_owned());
-    let first = ObjectName { store: None, owner, name: NETWORK_OBJECT.to_owned(), volatile: false };
+    let first = SubscriptionId { store: None, owner, name: NETWORK_OBJECT.to_owned(), volatile: false };
     let objects = state.object_names.range(&first..).map_while(|(name, key)| {
         let filter = name.name.strip_prefix(NETWORK_OBJECT).filter(|_| name.owner == first.owner)?;
         Some((*key, format!("{NETWORK}{filter}")))

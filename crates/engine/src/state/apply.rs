@@ -94,7 +94,7 @@ impl Engine {
             store.last_after = Step(0);
             store.schedule.resume();
             match &mut store.kind {
-                Kind::Channel(channel) => channel.offered = store.next_id - 1,
+                Kind::Channel(channel) => channel.resume_at(store.next_id - 1, store.is_hidden),
                 Kind::Queue(queue) => queue.returned_up_to = store.sent_up_to.min(store.next_id - 1),
             }
         });

@@ -17,7 +17,7 @@ pub(crate) mod snapshot;
 use crate::access::Access;
 use crate::admin::StoreCounters;
 use crate::channel::fanout::Fanout;
-use crate::channel::named_object::{Object, ObjectName};
+use crate::channel::named_object::Object;
 use crate::channel::reader::Reader;
 use crate::client::bridge_positions::BridgePositions;
 use crate::client::send_numbers::SendNumbers;
@@ -38,6 +38,7 @@ use crate::store::key_memory::KeyMemory;
 use crate::store::stores::{Peek, Stores};
 use crate::store::unused::Unused;
 use crate::store::value_indexes::ValueIndexes;
+use crate::subscription::identity::SubscriptionId;
 use crate::topic::Topics;
 use crate::transaction::prepared::Prepared;
 use postroad_model::compatibility::Compatibility;
@@ -81,7 +82,7 @@ pub(crate) struct State {
     pub(crate) value_indexes: RefCell<ValueIndexes>,
     pub(crate) objects: Table<ObjectKey, Box<Object>>,
     pub(crate) object_settings: Alike<NamedObjectSettings>,
-    pub(crate) object_names: BTreeMap<ObjectName, ObjectKey>,
+    pub(crate) object_names: BTreeMap<SubscriptionId, ObjectKey>,
     pub(crate) next_object: u64,
     /// The queues of shared objects.
     pub(crate) backlogs: BTreeMap<ObjectKey, StoreKey>,

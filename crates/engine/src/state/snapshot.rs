@@ -321,7 +321,7 @@ impl State {
         while let Some(entry) = store.log.first_from(at) {
             let id = entry.event().id;
             at = id + 1;
-            let wanted = self.wants(reader, entry.event(), read) && !self.is_own(object.reader, id);
+            let wanted = self.wants(reader, entry.event(), read) && !reader.is_own(entry.event());
             if !entry.on_disk() || !wanted {
                 continue;
             }

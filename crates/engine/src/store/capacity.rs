@@ -238,7 +238,7 @@ impl Broker {
         due: &[(WallMs, EventId)],
         gone: &mut Vec<EventId>,
     ) -> bool {
-        let by_keys = self.storage.state.dead_letters_by_keys(key);
+        let by_keys = self.storage.state.expiry_reads_messages(key);
         for &(leaves, id) in due {
             let long = self.storage.work.is_step_long();
             if long || (by_keys && !self.load_or_wait(key, id, Task::Expire(key))) {

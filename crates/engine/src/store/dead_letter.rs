@@ -85,15 +85,19 @@ impl Broker {
             None => source.name.clone(),
         };
         let object = self.storage.state.object_behind(store).map(|(object, _)| object);
-        let component =
-            object.map_or_else(|| format!("queue:{known_as}"), |object| object.component(&known_as));
-        let named_object = object.map(|object| object.name.clone());
+        let cause = object.map_or_else(
+            || {
+                let component = format!("queue:{known_as}");
+                Cause { code, text: text.to_owned(), component, named_object: None, annotations: None }
+            },
+            |object| object.cause(&known_as, code, text),
+        );
         // Topics are without number: there the subscription counts as the source.
-        let per = if source.is_hidden { named_object.as_deref().unwrap_or(&source.name) } else { &known_as };
+        let per =
+            if source.is_hidden { cause.named_object.as_deref().unwrap_or(&source.name) } else { &known_as };
         let for_topic = object.and_then(|object| self.storage.state.settings_for_topic(object, &known_as));
         let redelivery = for_topic.as_ref().map_or(&queue.settings.redelivery, |it| &it.redelivery);
         let target = self.storage.state.dead_letter_target(redelivery, per);
-        let cause = Cause { code, text: text.to_owned(), component, named_object, annotations: None };
         let is_durable = object.is_none_or(|object| object.settings.persistent);
         let is_dropped = store
             .log
@@ -117,12 +121,10 @@ impl Broker {
             return self.storage.finish_undelivered(key, id);
         };
         let state = &self.storage.state.objects[&object];
-        let named_object = Some(state.name.clone());
         let name = &self.storage.state.stores[store].name;
         let target = self.storage.state.dead_letter_target(&state.settings.redelivery, name);
-        let component = state.component(name);
         let annotations = self.storage.state.added_at_reader(key, id).map(|added| added.section.clone());
-        let cause = Cause { code, text: text.to_owned(), component, named_object, annotations };
+        let cause = Cause { annotations, ..state.cause(name, code, text) };
         let entry = self.storage.state.stores[store].log.get(id);
         let is_persistent = |event: &StoredEvent| event.durable && state.settings.persistent;
         let is_dropped =
@@ -159,7 +161,7 @@ impl Broker {
     }
 
     /// Sends a dead copy of an event of `source` to the queue or topic that a setting names. False if there is no room.
-    pub(super) fn dead_letter_to(
+    pub(crate) fn dead_letter_to(
         &mut self,
         outlet: &str,
         source: StoreKey,
@@ -264,7 +266,7 @@ impl Broker {
         let ids: Vec<EventId> = waiting.take(most).collect();
         let mut more = !ids.is_empty() || self.unblock_readers(key);
         let (mut next, by_keys) =
-            (ids.first().copied().unwrap_or(0), self.storage.state.dead_letters_by_keys(key));
+            (ids.first().copied().unwrap_or(0), self.storage.state.expiry_reads_messages(key));
         for &id in &ids {
             if self.storage.work.is_step_long() {
                 break;
@@ -487,6 +489,10 @@ impl Storage {
         if store.is_queue() {
             return self.block(key, id, Code::Expired);
         }
+        if self.postpone_expiry(key, id) {
+            return;
+        }
+        let store = &mut self.state.stores[key];
         if store.stuck_expired.is_empty() {
             tracing::error!(
                 channel = %store.name, event = id,

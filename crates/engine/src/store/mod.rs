@@ -13,7 +13,6 @@ mod resting;
 pub(crate) mod schedule;
 pub(crate) mod sent_marks;
 pub(crate) mod stores;
-mod subscription_expiry;
 pub(crate) mod temporary;
 pub(crate) mod totals;
 pub(crate) mod unused;

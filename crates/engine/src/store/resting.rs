@@ -142,7 +142,7 @@ fn is_unused(store: &Store) -> bool {
         && match kind {
             Kind::Queue(queue) => is_unused_queue(queue, consumers.len()),
             Kind::Channel(channel) => {
-                let Channel { readers, settings: _, offered: _, offers: _, last_offer: _ } = &**channel;
+                let Channel { readers, settings: _, offered: _, offers: _, last_offer: _, candidates: _ } = &**channel;
                 consumers.is_empty() && readers.all.is_empty() && readers.draining.is_empty()
             }
         }

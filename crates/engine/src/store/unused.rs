@@ -140,7 +140,7 @@ fn is_quiet(store: &Store, now: u64) -> bool {
 }
 
 /// The names of the stores that joins, subscriptions, aliases and other stores put messages into.
-fn named_stores(state: &State) -> BTreeSet<String> {
+pub(crate) fn named_stores(state: &State) -> BTreeSet<String> {
     let joins = state.joins.values().filter_map(|join| state.store(state.find_destination(&join.settings)?));
     let subscriptions = state.objects.values().filter_map(|object| object.settings.topics.as_ref());
     let subscriptions = subscriptions.filter(|topics| !topics.to.is_empty());

@@ -233,7 +233,7 @@ fn each_subscription_gets_its_publications_once_and_in_order() {
 }
 
 #[test]
-fn a_shared_publication_that_expires_goes_to_the_expiry_queue_once() {
+fn a_shared_publication_that_expires_is_a_dead_letter_of_each_subscription() {
     let mut broker = Broker::new();
     let policy = serde_json::from_str(r#"{"topic": "a/#", "expiry_queue": "DLQ"}"#).unwrap();
     broker.ask(Request::PutDefinition { name: "a".into(), definition: Definition::Policy(policy) }).unwrap();
@@ -241,6 +241,10 @@ fn a_shared_publication_that_expires_goes_to_the_expiry_queue_once() {
         subscribe(&mut broker, number, "a/#");
         attempt(&mut broker, &format!("detach S{number}"));
     }
-    continue_with(&mut broker, "publish topic://a/1 1{ttl=50} 2\n wait 5000\n stored DLQ = 1");
+    let letters = ["1"; 32].join(" ");
+    continue_with(
+        &mut broker,
+        &format!("publish topic://a/1 1{{ttl=50}} 2\n wait 5000\n stored DLQ = {letters}"),
+    );
     assert_eq!(stored(&broker), (1, 0));
 }

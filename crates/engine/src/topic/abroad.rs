@@ -13,7 +13,7 @@ use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
 use crate::topic::settings::before_wildcards;
-use crate::topic::{distant, kept, second, settings};
+use crate::topic::{distant, kept, open, second, settings};
 use postroad_model::definition::{Border, Crossing, DestinationKind};
 use postroad_model::id::StoreKey;
 use postroad_model::name::shorten;
@@ -198,11 +198,15 @@ pub(crate) fn note_object(storage: &mut Storage, channel: StoreKey, more: bool) 
     }
 }
 
-/// Subscribers of a channel that first use made came or went: it is a topic like any other.
+/// Whether the subscribers of a store may count as subscribers of a topic.
+fn may_be_topic(state: &State, store: &Store) -> bool {
+    let is_auto_created = store.made_by == MadeBy::FirstUse && !store.is_queue() && !store.in_memory;
+    is_auto_created || open::may_be_open(state, store)
+}
+
+/// Subscribers of a channel came or went.
 pub(crate) fn note_topic_channel(storage: &mut Storage, channel: StoreKey) {
-    let store =
-        storage.state.store(channel).filter(|store| store.made_by == MadeBy::FirstUse && !store.is_queue());
-    if let Some(store) = store.filter(|store| !store.in_memory) {
+    if let Some(store) = storage.state.store(channel).filter(|store| may_be_topic(&storage.state, store)) {
         let name = Arc::clone(&store.name);
         storage.state.topics.abroad.due.insert(name);
         tell_topics_soon(storage);
@@ -231,7 +235,7 @@ pub(crate) fn renew_streams(storage: &mut Storage) {
 
 /// The first neighbour is there, or streams or scopes have changed: every filter is to be told.
 pub(crate) fn tell_all_topics(state: &mut State) {
-    let made = |store: &&Store| store.made_by == MadeBy::FirstUse && !store.in_memory;
+    let made = |store: &&Store| may_be_topic(state, store);
     let channels = state.channels.values().filter_map(|key| state.store(*key)).filter(made);
     let channels: Vec<Arc<str>> = channels.map(|store| Arc::clone(&store.name)).collect();
     let abroad = &mut state.topics.abroad;
@@ -253,7 +257,8 @@ pub(super) fn check_room_abroad(state: &State, filter: &str) -> Result<(), Refus
 
 /// Whether a name is a plain topic, with subscribers here or at a linked broker.
 pub(crate) fn is_network_topic(state: &State, name: &str) -> bool {
-    let is_plain = state.channels.get(name).is_none_or(|key| state.stores[*key].made_by == MadeBy::FirstUse);
+    let is_plain =
+        state.channels.get(name).is_none_or(|key| open::takes_publications(state, &state.stores[*key]));
     let is_wanted = |network: &Network| network.is_wanted(&Key::Topic(state.topics.abroad.outward(name)));
     is_plain
         && (state.topics.abroad.told.contains_key(name)
@@ -271,7 +276,7 @@ pub(crate) fn closed_warning(name: &str) -> String {
 /// A client subscribes to a topic. The log tells once if a defined channel keeps publications of linked brokers from it.
 pub(crate) fn warn_if_closed(state: &mut State, key: StoreKey) {
     let store = &state.stores[key];
-    if store.is_queue() || store.made_by == MadeBy::FirstUse || state.links.table.is_empty() {
+    if store.is_queue() || store.in_memory || may_be_topic(state, store) || state.links.table.is_empty() {
         return;
     }
     let is_meant = switches::is_switched_on(state, store)
@@ -293,10 +298,9 @@ fn wants_from_abroad(state: &State, filter: &str) -> Interest {
     }
     let (all, durable) = state.topics.abroad.subscriptions.get(filter).copied().unwrap_or_default();
     let channel = state.channels.get(filter).and_then(|key| state.store(*key));
-    let channel = channel.filter(|store| store.made_by == MadeBy::FirstUse && !store.in_memory);
-    let readers = channel.and_then(|store| Some((&store.channel()?.readers, store.joins_out.len())));
-    let read = readers.is_some_and(|(readers, joins)| readers.all.len() > joins);
-    let kept = readers.is_some_and(|(readers, _)| readers.objects > 0);
+    let channel = channel.filter(|store| open::takes_publications(state, store) && !store.in_memory);
+    let read = channel.is_some_and(open::has_subscribers);
+    let kept = channel.and_then(Store::channel).is_some_and(|it| it.readers.objects > 0);
     match (all > 0 || read, durable > 0 || kept) {
         (false, _) => Interest::None,
         (true, false) => Interest::Volatile,

@@ -14,7 +14,7 @@ use crate::store::Store;
 use crate::store::origins::Verdict;
 use postroad_model::id::{Origin, StoreKey, StoreUid};
 use postroad_model::transit::{Destination, Transit};
-use postroad_record::{Extra, MadeBy, StoredEvent};
+use postroad_record::{Extra, StoredEvent};
 use std::sync::Arc;
 
 /// The facts of an event as a publication. `$topics` remembers the origins of those that have a transit.
@@ -90,7 +90,8 @@ pub(crate) fn published_here(
 /// The origin of a parcel as a publication, if joins have renamed it and its channel takes publications of other brokers.
 pub(crate) fn published_as(state: &State, target: StoreKey, parcel: &StoredEvent) -> Option<Origin> {
     let (store, extra) = (&state.stores[target], parcel.extra.as_ref()?);
-    let takes_them = store.made_by == MadeBy::FirstUse && !store.is_queue() && !state.links.table.is_empty();
+    let takes_them =
+        !store.is_queue() && !state.links.table.is_empty() && super::open::takes_publications(state, store);
     let is_renamed = || extra.topic.is_none() && is_other_name(state, store, extra);
     extra
         .origin

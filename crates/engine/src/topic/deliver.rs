@@ -11,7 +11,6 @@ use crate::link::routing::replay;
 use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;
-use crate::store::dead_letter::Cause;
 use crate::topic::mq::header::header_for;
 use crate::topic::{network, retained, virtual_topic};
 use postroad_engine_api::foreign::marks_of_publication;
@@ -205,14 +204,7 @@ fn deliver(broker: &mut Broker, object: ObjectKey, topics: &TopicReader, event: 
     if matches!(refusal.code, Code::TempGone) {
         return end_queued(broker, object, "its temporary queue is gone");
     }
-    let name = broker.storage.state.objects[&object].name.clone();
-    let cause = Cause {
-        code: refusal.code,
-        text: refusal.message,
-        component: format!("subscription:{name}"),
-        named_object: Some(name),
-        annotations: None,
-    };
+    let cause = broker.storage.state.objects[&object].cause(&topics.to, refusal.code, &refusal.message);
     let (letters, log) = (broker.storage.dead_letter_queue(), broker.storage.topic_log());
     broker.store_dead_letter(letters, log, event, &topics.to, &cause)
 }

@@ -10,11 +10,11 @@ use crate::command::ProducerKey;
 use crate::effect::{Annotations, BridgeNews, Effect, Step};
 use crate::ingest::client::Sent;
 use crate::state::State;
-use crate::topic::{network, retained, settings};
+use crate::topic::{network, open, retained, settings};
 use postroad_model::address::{Address, Kind, Options};
 use postroad_model::id::WallMs;
 use postroad_model::message::Incoming;
-use postroad_record::{MadeBy, StoredEvent};
+use postroad_record::StoredEvent;
 use postroad_resolver::{Ask, Intent, Place, resolve};
 use std::num::NonZeroU64;
 use std::sync::Arc;
@@ -57,7 +57,7 @@ pub(crate) fn mark_topology(state: &State, event: &StoredEvent, annotations: &mu
     }
 }
 
-/// The topic of an address, if publications of other brokers reach its subscribers. A defined channel takes none (INT-2).
+/// The topic of an address, if publications of other brokers reach its subscribers.
 fn open_topic(state: &State, address: &str) -> Option<Arc<str>> {
     let address = Address::parse(address, None).ok()?;
     let (Place::Topic(topic) | Place::Channel(topic) | Place::Make(Kind::Topic | Kind::Channel, topic)) =
@@ -66,7 +66,7 @@ fn open_topic(state: &State, address: &str) -> Option<Arc<str>> {
         return None;
     };
     let channel = state.channels.get(topic.as_str());
-    let is_open = channel.is_none_or(|key| state.stores[*key].made_by == MadeBy::FirstUse);
+    let is_open = channel.is_none_or(|key| open::takes_publications(state, &state.stores[*key]));
     // A filter that begins above the topic is announced only if its own root is exchanged.
     let is_announced =
         postroad_topics::upwards(&topic).chain([""]).all(|root| settings::goes_abroad(state, root));

@@ -116,6 +116,8 @@ fn readers_of(state: &State, topic: &str) -> Vec<ReaderKey> {
 
 fn show_matches(state: &State, topic: &str, limit: usize) -> Response {
     let mut readers = readers_of(state, topic);
+    let archives = state.channels.get(topic).into_iter().flat_map(|key| &state.stores[*key].archives_out);
+    readers.extend(archives.filter_map(|join| Some(state.joins.get(join)?.reader)));
     // The neighbour on the way stands for the brokers behind it.
     readers.retain(
         |key| !matches!(state.readers[*key].who, Who::Join(join) if state.joins[&join].keeps_for.is_some()),
@@ -150,7 +152,7 @@ fn match_view(state: &State, topic: &str, key: ReaderKey) -> Option<MatchView> {
 fn match_of_object(state: &State, topic: &str, key: ObjectKey) -> Option<MatchView> {
     let object = state.objects.get(&key)?;
     let topics = object.settings.topics.as_deref();
-    let filter = topics.map_or(topic, |topics| &topics.filter).to_owned();
+    let filter = topics.map(|topics| &*topics.filter).filter(|it| !it.is_empty()).unwrap_or(topic).to_owned();
     let is_withheld = topics.is_some_and(|topics| state.withholds(&topics.user, topic));
     let mut why = why(&filter, topic);
     if let Some(topics) = topics.filter(|_| is_withheld) {

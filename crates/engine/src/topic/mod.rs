@@ -8,11 +8,13 @@ pub(crate) mod distant;
 pub(crate) mod echo;
 pub(crate) mod figures;
 pub(crate) mod heir;
+pub(crate) mod idle;
 pub(crate) mod kept;
 pub(crate) mod look;
 pub(crate) mod mark;
 pub(crate) mod mq;
 pub(crate) mod network;
+pub(crate) mod open;
 pub(crate) mod publish;
 pub(crate) mod receipts;
 pub(crate) mod retained;
@@ -62,12 +64,16 @@ pub(crate) struct Topics {
     pub(crate) network: network::Shared,
     /// Queues of virtual topics that are to be reviewed.
     pub(crate) virtual_queues: virtual_topic::Pending,
+    /// The search for auto-created channels that nobody uses.
+    idle: idle::Passes,
     /// The links as bridges name them in the publications that they send.
     topology: echo::Topology,
     /// Topics below those of streams to which programs published that do not use the stream.
     strangers: BTreeMap<String, u64>,
     /// Topics without subscribers that have the name of a queue, as the log told.
     unheard: BTreeSet<Arc<str>>,
+    /// The channels for which a neighbour has interest settings, or a join to another broker.
+    routed_by_neighbours: BTreeSet<Arc<str>>,
     /// Defined channels whose subscribers get nothing from linked brokers, as the log told.
     closed: BTreeSet<StoreKey>,
 }

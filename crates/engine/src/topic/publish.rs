@@ -8,11 +8,11 @@ use crate::ingest::event::Facts;
 use crate::ingest::{Body, Candidate, Fate, Source};
 use crate::state::State;
 use crate::store::origins::Verdict;
-use crate::topic::{copy, network, retained, settings};
+use crate::topic::{copy, network, open, retained, settings};
 use postroad_model::definition::Noun;
 use postroad_model::id::{BodyId, EventId, StoreKey, WallMs};
 use postroad_model::refusal::{Code, Refusal};
-use postroad_record::{Extra, MadeBy, Record, StoredEvent};
+use postroad_record::{Extra, Record, StoredEvent};
 use std::sync::Arc;
 
 /// Topics without subscribers of which the log tells.
@@ -165,8 +165,7 @@ pub(crate) fn unheard(state: &State, placed: &Placed) -> Option<Arc<str>> {
     .then(|| Arc::clone(topic))
 }
 
-/// Where a publication of a neighbour goes: into the channel that first use made for its topic, if there is one. A channel that
-/// somebody defined takes from other brokers only what its joins and switches say (INT-2).
+/// Where a publication of a neighbour goes: into the channel of its topic, if there is one that takes publications (INT-18).
 pub(crate) fn place_by_topic(state: &State, store: StoreKey, event: StoredEvent) -> (StoreKey, StoredEvent) {
     let channel = event.extra.as_ref().filter(|_| state.fanout.log == Some(store)).and_then(|extra| {
         let channel = state.store(*state.channels.get(extra.topic.as_ref()?)?)?;
@@ -174,7 +173,7 @@ pub(crate) fn place_by_topic(state: &State, store: StoreKey, event: StoredEvent)
         let is_known =
             |origin| state.has_publication(origin) || channel.origins.judge(origin) == Verdict::Duplicate;
         let is_new = !extra.origin.is_some_and(is_known);
-        (channel.made_by == MadeBy::FirstUse && is_new).then_some(channel.key)
+        (is_new && open::stores_publications(state, channel)).then_some(channel.key)
     });
     (channel.unwrap_or(store), event)
 }

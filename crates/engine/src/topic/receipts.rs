@@ -20,7 +20,7 @@ use crate::topic::{abroad, heir, kept, settings};
 use postroad_model::id::{BrokerId, EventId, Origin, StoreKey, StoreUid};
 use postroad_model::refusal::Code;
 use postroad_network::{Control, Key};
-use postroad_record::{MadeBy, Removal};
+use postroad_record::Removal;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -242,7 +242,7 @@ fn arrival_of(state: &State, topic: &str, origin: Origin) -> Arrival {
     let (here, origin) =
         (state.topics.abroad.inward(topic), heir::late_origin(state, origin).unwrap_or(origin));
     let channel = state.channels.get(&here).and_then(|key| state.store(*key));
-    let channel = channel.filter(|channel| channel.made_by == MadeBy::FirstUse);
+    let channel = channel.filter(|channel| super::open::takes_publications(state, channel));
     let is_wanted = topic.is_empty() || channel.is_some() || state.fanout.may_match(&here);
     let is_in_channel = channel.is_some_and(|channel| channel.origins.judge(origin) == Verdict::Duplicate);
     if is_wanted && !state.has_publication(origin) && (!is_in_channel || state.fanout.may_match(&here)) {

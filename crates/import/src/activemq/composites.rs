@@ -139,7 +139,7 @@ impl Importer<'_> {
         if let Err(why) = self.topic(&topic) {
             return self.reading.whole(rule, Fate::Missing, &why);
         }
-        let note = "a [[channel]]: only what is published at this broker is forwarded";
+        let note = "a [[channel]] with a [[join]] for each destination";
         self.reading.note(rule, Fate::Changed, note);
         self.reading.attribute(rule, "name", Fate::Changed, note);
         if self.reading.flag(rule, "forwardOnly") == Some(false) {

@@ -44,7 +44,6 @@ impl Importer<'_> {
                     .filter(|(_, is_topic)| !is_topic)
                     .try_fold(String::new(), |_, (name, _)| self.queue(name)),
                 "topic" => {
-                    // As a defined channel it would get nothing from other brokers.
                     self.reading.whole(destination, Fate::Needless, "a topic needs no definition");
                     continue;
                 }
@@ -79,9 +78,7 @@ impl Importer<'_> {
         let name = normalise_channel_name(name);
         if !self.channels.contains(&name) {
             let base = self.channel_base.clone();
-            let table =
-                self.out.define(Head::Channel, &name, &base, &base).map_err(|refusal| refusal.message)?;
-            table.comment("Its subscribers get only what is published at this broker, unless a join from another one brings more.");
+            self.out.define(Head::Channel, &name, &base, &base).map_err(|refusal| refusal.message)?;
             self.channels.insert(name);
         }
         Ok("[[channel]]".to_owned())

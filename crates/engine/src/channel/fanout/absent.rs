@@ -37,8 +37,6 @@ pub(crate) enum Absence {
 #[derive(Debug, Default)]
 pub(crate) struct Groups {
     by_filter: BTreeMap<Arc<str>, Group>,
-    /// The events of `$topics` below this id are all kept for groups.
-    swept: EventId,
     /// The engine has started, and has not formed the groups yet. It must know the users first.
     pub(crate) are_unformed: bool,
     /// Joins to peers that have gained a filter, and have not stored their position since.
@@ -63,16 +61,6 @@ impl Group {
 impl Groups {
     pub(crate) fn is_empty(&self) -> bool {
         self.by_filter.is_empty()
-    }
-
-    /// The event of `$topics` at which trimming continues.
-    pub(crate) const fn swept(&self) -> EventId {
-        self.swept
-    }
-
-    /// Trimming has examined the events below `id`.
-    pub(crate) const fn sweep_to(&mut self, id: EventId) {
-        self.swept = id;
     }
 }
 
@@ -113,10 +101,11 @@ impl State {
         }
     }
 
-    /// Whether a group needs an event of `$topics`.
-    pub(crate) fn is_kept_for_group(&self, log: StoreKey, id: EventId) -> bool {
-        let needs = |key: &ReaderKey| membership(&self.readers[*key]).is_some_and(|(_, at)| at <= id);
-        self.readers_of_topic(log, id).iter().any(needs)
+    /// Whether a group keeps all events from `first` on that match the filter of a reader.
+    pub(crate) fn is_kept_for_group(&self, key: ReaderKey, first: EventId) -> bool {
+        let filter = self.readers[key].topics.as_ref();
+        let group = filter.and_then(|filter| self.fanout.absent.by_filter.get(filter));
+        group.and_then(Group::first).is_some_and(|(at, _)| at <= first)
     }
 
     /// Adds to readers from the filter index the members that they stand for.
@@ -269,16 +258,12 @@ impl Storage {
         fanout.filters.insert(&filter, key);
         let Some(group) = fanout.absent.by_filter.get_mut(&filter) else { return };
         group.members.remove(&(at, key));
-        let first = group.first();
-        match first {
+        match group.first() {
             Some((position, first)) => {
                 fanout.filters.insert(&filter, first);
                 group.events.drain(..group.events.partition_point(|id| *id < position));
             }
             None => drop(fanout.absent.by_filter.remove(&filter)),
-        }
-        if first.is_none_or(|(position, _)| position > at) {
-            fanout.absent.swept = if fanout.absent.is_empty() { 0 } else { fanout.absent.swept.min(at) };
         }
         let reader = &mut self.state.readers[key];
         (reader.absence, reader.waits_for) = (Absence::Possible, None);

@@ -65,16 +65,12 @@ pub(crate) fn offer(broker: &mut Broker, log: StoreKey, first: EventId, readers:
             if run[1..].iter().any(|entry| storage.state.wants_besides_topic(key, entry.event())) {
                 storage.look_later(key, first);
             }
-        } else if !storage.state.is_own(key, first) {
+        } else {
             if run.len() != passing.len() {
                 // It had the first ones ahead of the line.
                 passing = Passing::new(&storage.state, run, readers.len());
             }
-            if passing.pass(broker, key, queue) {
-                broker.storage.note_passed(key, last);
-            } else {
-                broker.storage.fill_run(key, queue, run);
-            }
+            passing.hand_over(broker, key, queue);
         }
     }
     true

@@ -94,15 +94,8 @@ fn serve(
     let log = reader.store;
     storage.state.clear_reader(key);
     let state = &storage.state;
-    if state.found_reader_wants(key, id)
-        && !state.is_own(key, id)
-        && (!state.is_expired(log, id) || state.wants_expired(key, id))
-    {
-        if passing.pass(broker, key, queue) {
-            broker.storage.note_passed(key, id);
-        } else {
-            broker.storage.fill(key, queue, id);
-        }
+    if state.found_reader_wants(key, id) && (!state.is_expired(log, id) || state.wants_expired(key, id)) {
+        passing.hand_over(broker, key, queue);
     }
     broker.storage.state.readers[key].have_had_all_below(id + 1);
     true

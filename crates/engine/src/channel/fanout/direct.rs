@@ -30,7 +30,6 @@ impl Broker {
         let (event, after) = (state.event(id, body, facts, extra.take()), state.stores[log].last_after);
         let entry = [Entry::new(event, false, after)];
         let event = entry[0].event();
-        let publisher = event.extra.as_ref().and_then(|extra| extra.client_id());
         // Nobody may want it after all.
         state.bodies.hold(body, false);
         let mut passing = Passing::new(state, &entry, readers.len());
@@ -38,9 +37,8 @@ impl Broker {
             let state = &mut self.storage.state;
             state.clear_reader(key);
             let reader = &state.readers[key];
-            let (is_own, is_session) =
-                (publisher.is_some() && publisher == reader.no_local.as_deref(), reader.is_session());
-            let queue = reader.backlog.filter(|_| !is_own && state.wants_besides_topic(key, event));
+            let is_session = reader.is_session();
+            let queue = reader.backlog.filter(|_| state.wants_besides_topic(key, event));
             let Some(queue) = queue.filter(|queue| !passing.pass(self, key, *queue)) else { continue };
             let store = &self.storage.state.stores[queue];
             let (id, durable) =

@@ -64,6 +64,15 @@ impl<'a> Passing<'a> {
         self.run.len()
     }
 
+    /// Gives the run to a subscription that wants it: to its consumer if possible, else into its queue.
+    pub(crate) fn hand_over(&mut self, broker: &mut Broker, reader: ReaderKey, queue: StoreKey) {
+        if !self.pass(broker, reader, queue) {
+            broker.storage.fill_run(reader, queue, self.run);
+        } else if let Some(last) = self.run.last() {
+            broker.storage.note_passed(reader, last.event().id);
+        }
+    }
+
     /// Sends the run to the consumer of a reader's queue. False if it has to go into the queue: then nothing was done.
     pub(crate) fn pass(&mut self, broker: &mut Broker, reader: ReaderKey, queue: StoreKey) -> bool {
         let Some(key) = self.taker(broker, reader, queue) else { return false };

@@ -16,7 +16,7 @@ use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
-use crate::topic::abroad;
+use crate::topic::{abroad, open};
 use postroad_model::address::Address;
 use postroad_model::id::{BrokerId, JoinKey, StoreKey};
 use postroad_model::settings::{InterestFilter, JoinSettings, Replay, Zone};
@@ -202,7 +202,10 @@ pub(super) fn follow_interest(broker: &mut Broker) -> bool {
     for _ in 0..CHANNELS_PER_TURN {
         let Some(name) = broker.storage.state.links.interest.due.pop_first() else { return false };
         broker.storage.state.links.interest.changes += 1;
-        let subscribed = subscribed(&broker.storage.state, &name).map(Value::Wanted);
+        open::review(&mut broker.storage, &name);
+        let state = &broker.storage.state;
+        let subscribed =
+            subscribed(state, &name).or_else(|| open::routed_entry(state, &name)).map(Value::Wanted);
         let now = broker.storage.state.now.mono;
         if let Some(network) = broker.storage.state.links.network.as_mut() {
             network.set(Key::Channel(Arc::clone(&name)), subscribed, now);
@@ -246,9 +249,13 @@ fn end_interest(broker: &mut Broker, key: JoinKey, reason: &str) {
 /// Subscribers of a channel came or went.
 pub(crate) fn note_subscribers(storage: &mut Storage, channel: StoreKey) {
     abroad::note_topic_channel(storage, channel);
-    if storage.state.store(channel).is_some_and(|store| switches::is_switched_on(&storage.state, store)) {
+    if storage.state.store(channel).is_some_and(|store| concerns_neighbours(&storage.state, store)) {
         note_channel(storage, channel);
     }
+}
+
+fn concerns_neighbours(state: &State, channel: &Store) -> bool {
+    switches::is_switched_on(state, channel) || open::may_be_open(state, channel)
 }
 
 /// A channel was made or altered, or is about to be deleted.
@@ -344,7 +351,7 @@ fn find_due_channels(state: &mut State) {
     }
     if std::mem::take(&mut interest.all_due) {
         let stores = state.channels.values().filter_map(|key| state.stores.get(*key));
-        let matters = stores.filter(|store| switches::is_switched_on(state, store));
+        let matters = stores.filter(|store| concerns_neighbours(state, store));
         let names: Vec<Arc<str>> = matters.map(|store| Arc::clone(&store.name)).collect();
         state.links.interest.due.extend(names);
     }

@@ -28,7 +28,7 @@ pub(crate) fn is_switched_on(state: &State, channel: &Store) -> bool {
 }
 
 /// Whether a channel is shared with the members of this broker's zone.
-pub(super) fn is_in_zone(state: &State, channel: &str) -> bool {
+pub(crate) fn is_in_zone(state: &State, channel: &str) -> bool {
     state.settings.zone.as_ref().is_some_and(|zone| zone.has_channel(channel))
 }
 

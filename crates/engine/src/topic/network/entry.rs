@@ -9,10 +9,11 @@
 //! At compatibility 0.4 the same holds for any outsider that may have published before it takes part.
 
 use crate::broker::Broker;
-use crate::channel::named_object::{Object, ObjectName};
+use crate::channel::named_object::Object;
 use crate::channel::reader::Position;
 use crate::state::State;
 use crate::storage::Storage;
+use crate::subscription::identity::SubscriptionId;
 use crate::topic::network;
 use crate::topic::network::follow::{self, Heard};
 use crate::topic::network::marks::Marks;
@@ -171,7 +172,7 @@ pub(super) fn filling_id(state: &State, object: &Object) -> Option<String> {
 /// Gives each subscription into a queue a definition that says since when it belongs to the network.
 pub(super) fn review_fillings(broker: &mut Broker) {
     let state = &broker.storage.state;
-    let first = state.fanout.log.map(|log| ObjectName::new(log, &Owner::Native, ""));
+    let first = state.fanout.log.map(|log| SubscriptionId::new(log, &Owner::Native, ""));
     let natives = first.iter().flat_map(|first| {
         state.object_names.range(first..).take_while(|(name, _)| name.store == first.store)
     });

@@ -7,10 +7,10 @@ use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::topic::network::retained;
-use crate::topic::publish;
+use crate::topic::{open, publish};
 use postroad_model::id::{EventId, WallMs};
 use postroad_model::transit::Transit;
-use postroad_record::{Extra, MadeBy};
+use postroad_record::Extra;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
@@ -100,7 +100,7 @@ pub(super) fn publish_due(broker: &mut Broker) -> bool {
     true
 }
 
-/// Whether a missed publication stays away. For a durable subscriber here its entry broker has kept it, and then all get it. A defined
+/// Whether a missed publication stays away. For a durable subscriber here its entry broker has kept it, and then all get it. A routed
 /// channel takes only what its joins bring.
 fn is_lost(state: &State, topic: &str) -> bool {
     let mut readers = Vec::new();
@@ -109,5 +109,6 @@ fn is_lost(state: &State, topic: &str) -> bool {
     let channel = state.channels.get(topic).map(|key| &state.stores[*key]);
     !objects.any(|it| {
         it.settings.persistent && it.settings.topics.as_ref().is_some_and(|topics| topics.asks_peers())
-    }) && channel.is_none_or(|it| it.made_by == MadeBy::FirstUse && it.expect_channel().readers.objects == 0)
+    }) && channel
+        .is_none_or(|it| open::takes_publications(state, it) && it.expect_channel().readers.objects == 0)
 }

@@ -2,13 +2,13 @@
 
 use super::{LEVEL, PREFIX, address_of, by_consumer, rule_for, rules, settings_of, subscription_of};
 use crate::broker::Broker;
-use crate::channel::named_object::ObjectName;
 use crate::client::watch;
 use crate::link::flow::transit;
 use crate::link::routing::{demand, plan};
 use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;
+use crate::subscription::identity::SubscriptionId;
 use crate::topic::network::follow::are_all_there;
 use crate::topic::{deliver, settings};
 use postroad_model::address::{Address, Kind};
@@ -53,7 +53,7 @@ pub(crate) fn note_store(storage: &mut Storage, key: StoreKey) {
 /// The broker has started, its level has risen, or brokers have come or gone.
 pub(crate) fn note_all(storage: &mut Storage) {
     let state = &storage.state;
-    let first = state.fanout.log.map(|log| ObjectName::new(log, &Owner::Native, PREFIX));
+    let first = state.fanout.log.map(|log| SubscriptionId::new(log, &Owner::Native, PREFIX));
     let objects = first.iter().flat_map(|first| state.object_names.range(first..));
     let filled = objects.map_while(|(_, key)| state.objects[key].name.strip_prefix(PREFIX));
     let mut due: Vec<Arc<str>> = filled.map(Arc::from).collect();

@@ -1,58 +1,19 @@
 //! Dead letters that go back to the named object that owed them, and to no other subscriber (AK-9). The event has its old id
 //! again, which all others have passed.
 
-use crate::channel::named_object::Object;
-use crate::channel::reader::{Pending, ReaderKey};
+use crate::channel::reader::{Pending, Position, ReaderKey};
 use crate::effect::Step;
 use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::capacity::is_full;
+use crate::store::dead_letter::has_expired_before;
 use postroad_model::id::{EventId, ObjectKey, StoreKey};
 use postroad_model::refusal::{Code, Refusal};
-use postroad_record::{Owner, Record, StoredEvent};
+use postroad_record::{Record, StoredEvent};
 use std::sync::Arc;
 
-impl Object {
-    /// The component in the header of its dead letters. Many clients may have a subscription of one name.
-    pub(crate) fn component(&self, channel: &str) -> String {
-        if self.owner == Owner::Native { format!("channel:{channel}") } else { self.owner_text() }
-    }
-}
-
 impl State {
-    /// The named object that owed a dead letter; `None` if it belongs into a queue or channel.
-    ///
-    /// # Errors
-    /// `OBJECT_NOT_FOUND`
-    pub(crate) fn object_of_dead(&self, letter: &StoredEvent) -> Result<Option<ObjectKey>, Refusal> {
-        let Some(dead) = letter.extra.as_ref().and_then(|extra| extra.dead.as_ref()) else { return Ok(None) };
-        let Some(name) = &dead.named_object else { return Ok(None) };
-        let owner = match dead.component.split_once(':') {
-            Some(("subscription", _)) => return Ok(None),
-            Some(("client", id)) => Owner::Client(id.to_owned()),
-            Some(_) => Owner::Native,
-            None => Owner::Global,
-        };
-        let channel = self.channels.get(dead.dest.as_str()).copied();
-        let reads_it = |key: &ObjectKey| match &self.objects[key].settings.topics {
-            Some(topics) => {
-                postroad_topics::matches(&topics.filter, &dead.dest)
-                    && !self.withholds(&topics.user, &dead.dest)
-            }
-            None => channel == Some(self.objects[key].store),
-        };
-        let lasting = channel.or(self.fanout.log).and_then(|store| self.find_object(store, &owner, name));
-        let found = lasting.into_iter().chain(self.find_volatile(&owner, name)).find(reads_it);
-        found.map(Some).ok_or_else(|| {
-            let text = format!(
-                "it was for '{}::{name}', which is gone or has other topics now: forward it to a queue",
-                dead.dest
-            );
-            Refusal::new(Code::ObjectNotFound, name, text)
-        })
-    }
-
     /// An exclusive object owes an event again. What lies between that and its position stays finished.
     pub(crate) fn apply_owes(&mut self, key: ObjectKey, event: EventId) {
         // References are checked after the replay.
@@ -85,6 +46,9 @@ impl<'a> Retry<'a> {
         let state = &self.storage.state;
         let object = &state.objects[&self.object];
         let channel = &state.stores[object.store];
+        // An event that was purged or evicted from a log stays away.
+        let may_restore = channel.expect_channel().keeps_by_interest()
+            || (has_expired_before(&event) && !channel.has_publish_keys());
         let mut extra = Arc::unwrap_or_clone(event.extra.take().unwrap_or_default());
         event.id = extra.dead.take().map_or(0, |dead| dead.event_id);
         extra.origin.take_if(|origin| channel.was_identity(origin.store));
@@ -96,7 +60,7 @@ impl<'a> Retry<'a> {
         }
         match state.backlogs.get(&self.object) {
             Some(&queue) => self.put_into_queue(queue, event),
-            None => self.owe_again(event),
+            None => self.owe_again(event, may_restore),
         }
     }
 
@@ -108,18 +72,23 @@ impl<'a> Retry<'a> {
     }
 
     fn put_into_queue(&mut self, queue: StoreKey, event: StoredEvent) -> Result<(), Refusal> {
-        let (store, id) = (&self.storage.state.stores[queue], event.id);
-        if id >= self.unread() || store.log.get(id).is_some() {
+        let (state, id) = (&self.storage.state, event.id);
+        let (store, key) = (&state.stores[queue], state.objects[&self.object].reader);
+        let reader = &state.readers[key];
+        let is_ahead = id >= self.unread() && !reader.done.contains(id);
+        if store.log.get(id).is_some() || (is_ahead && state.stores[reader.store].log.get(id).is_some()) {
             return Err(self.refusal("the object was moved back, and gets that event anyway"));
         }
         let durable = !store.in_memory && self.storage.state.bodies.on_disk(event.body);
+        // Its older events must be in the queue, too, to come first.
+        self.storage.leave_group(key);
         self.storage.copy_into(queue, event, Step(0), durable);
         // Consumers with selectors have passed its place.
         self.storage.make_ready(queue, id, 0);
         Ok(())
     }
 
-    fn owe_again(&mut self, event: StoredEvent) -> Result<(), Refusal> {
+    fn owe_again(&mut self, event: StoredEvent, may_restore: bool) -> Result<(), Refusal> {
         let (state, id) = (&self.storage.state, event.id);
         let object = &state.objects[&self.object];
         let (key, reader, persistent) = (object.store, object.reader, object.settings.persistent);
@@ -130,17 +99,20 @@ impl<'a> Retry<'a> {
         if !state.reader_wants(reader, &event) {
             return Err(self.refusal("its selector does not match the message any more"));
         }
-        let is_unneeded = |other: ReaderKey| other == reader || state.readers[other].done.contains(id);
+        // Joins and non-durable subscribers can't be told to skip an event.
+        let would_get_it = |other: ReaderKey| {
+            let other = &state.readers[other];
+            other.who.object().is_none() && matches!(other.position, Position::Behind(at) if at <= id)
+        };
         // An imported dead letter has a copy of the message.
         let bare = |body| state.bodies.get(body).map(postroad_model::message::Message::bare);
         let is_same = |body| body == event.body || (bare(body).is_some() && bare(body) == bare(event.body));
         let on_disk = match store.log.get(id) {
             Some(entry) if is_same(entry.event().body) && !state.is_expired(key, id) => entry.on_disk(),
             None if is_full(store) => return Err(self.refusal("its channel is full just now")),
-            None if store.expect_channel().keeps_by_interest()
-                && state.readers_behind(key, id).all(is_unneeded) =>
-            {
+            None if may_restore && !state.readers_behind(key, id).any(would_get_it) => {
                 let on_disk = store.keeps_on_disk(event.durable) && state.bodies.on_disk(event.body);
+                self.hide_from_others(key, id, on_disk);
                 self.storage.restore_event(key, event, on_disk);
                 on_disk
             }
@@ -149,12 +121,26 @@ impl<'a> Retry<'a> {
         self.storage.record(Record::ObjectOwes { object: self.object, event: id }, persistent && on_disk);
         let (after, is_passed) = (self.storage.work.step_under_way(), id < self.unread());
         self.storage.state.stores[key].log.wait_for(id, after);
+        self.storage.state.readers[reader].passed.remove(id, id);
         if is_passed {
             self.storage.state.readers[reader].set_pending(id, Pending::Returned(0));
         }
         self.storage.list_need(reader);
         self.storage.work.schedule(Task::Feed(reader));
         Ok(())
+    }
+
+    /// Keeps an event that returns to its channel from the other objects, now and after a restart.
+    fn hide_from_others(&mut self, channel: StoreKey, id: EventId, on_disk: bool) {
+        let state = &self.storage.state;
+        let readers =
+            state.stores[channel].expect_channel().readers.all.iter().map(|key| &state.readers[*key]);
+        let others: Vec<ObjectKey> = readers
+            .filter(|reader| !reader.done.contains(id) && !reader.holds(id))
+            .filter_map(|reader| reader.who.object())
+            .filter(|object| *object != self.object && state.objects[object].low <= id)
+            .collect();
+        others.into_iter().for_each(|object| self.storage.skip_event(object, id, on_disk));
     }
 
     fn refusal(&self, why: &str) -> Refusal {
