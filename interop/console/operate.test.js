@@ -290,6 +290,48 @@ test('the last of many queues is found, opened and joined', options, async (t) =
   assert.equal((await site.rest('GET', '/channels/news/named-objects/archive')).backlog, 0);
 });
 
+test('each form of subscription is listed under its topic, and is browsed and deleted', options, async (t) => {
+  const site = await startAlone(t, '[[queue]]\nname = "jobs"\n[[channel]]\nname = "news/eu"\n');
+  await site.rest('PUT', '/channels/news%2Feu/named-objects/archive', {});
+  const connection = site.client('desk');
+  for (const [name, address] of [
+    ['exact', 'topic://news/eu'],
+    ['wild', 'topic://news/#'],
+  ]) {
+    const source = { address, durable: 2, expiry_policy: 'never' };
+    await once(connection.open_receiver({ name, source, credit_window: 0 }), 'receiver_open');
+  }
+  connection.close();
+  await once(connection, 'connection_close');
+  await page.goto(site.url);
+  await go('Subscribers');
+  await press('New subscription');
+  await fill('Name', 'binding');
+  await fill('Topic', 'news/+');
+  await fill('To', 'jobs');
+  await press('Create subscription');
+  await page.locator('tr', { hasText: 'binding' }).waitFor();
+  await site.rest('POST', '/messages', { to: 'topic://news/eu', body: 'headline' });
+  const names = ['archive', 'exact', 'wild', 'binding'];
+  await go('Topics');
+  await press('Subscribers', page.locator('tr', { hasText: 'news/eu' }));
+  for (const name of names) await page.locator('tr', { hasText: name }).first().waitFor();
+  await isAccessible();
+  await go('Subscribers');
+  for (const name of names) {
+    const row = page.locator('tr', { hasText: name });
+    if (name !== 'binding') {
+      await press('Browse', row);
+      await see('headline');
+      await press('Close');
+    }
+    await press('Delete', row);
+    await confirm();
+    await see(`${name} is deleted.`);
+  }
+  assert.deepEqual((await site.rest('GET', '/named-objects')).items, []);
+});
+
 test('a policy is created, and the form of a queue shows what it inherits', options, async (t) => {
   const site = await startAlone(t, `${SECURED}[defaults.queue]\nttl = "1h"\n`);
   await logIn(site);

@@ -1,4 +1,4 @@
-// Forms for a named object: create one, browse its backlog, and set its position.
+// Forms for subscriptions: create a named object, browse a backlog, and set a position.
 import { ask, post, query, segment } from './api.js';
 import { Chips, Sheet, Table, typing, usePages } from './controls.js';
 import { bytes, count, dated, Fault, Field, line, Nothing, plural, Sure, useAction } from './parts.js';
@@ -12,9 +12,12 @@ import { html, useState } from './preact.js';
 
 const TYPES = { exclusive: 'Exclusive', shared: 'Shared', serial: 'Serial', priority: 'Priority' };
 
-/** @param {{channel: string, name: string}} object */
-const pathOf = ({ channel, name }) =>
-  /** @type {const} */ (`/channels/${segment(channel)}/named-objects/${segment(name)}`);
+/**
+ * The path of a subscription of any form.
+ * @param {{channel: string, owner: string, name: string}} subscription
+ */
+export const pathOf = ({ channel, owner, name }) =>
+  /** @type {const} */ (`/subscriptions/${segment(channel)}/${segment(owner)}/${segment(name)}`);
 
 /** @param {{label: string, value: string, onChange: (text: string) => void, required?: boolean, placeholder?: string, type?: string}} props */
 const Text = ({ label, onChange, ...input }) =>

@@ -5,7 +5,7 @@ import { Lane, Still } from './map.js';
 import { Day } from './day.js';
 import { useManagement } from './manage.js';
 import { Messages, Scheduled } from './messages.js';
-import { SubscriberLists } from './subscribers.js';
+import { SubscriptionList } from './subscribers.js';
 
 /** Those at the top of a list, and one for all others. */
 const top = (items, most, rest) => items.length <= most ? items : [...items.slice(0, most - 1), rest(items.slice(most - 1))];
@@ -59,7 +59,7 @@ export function Store({ at, kind, name, brokers }) {
       ${manage && !store.transmission && buttons}</${Head}>
     <${Fault} error=${error}/>${form}
     <${Way} store=${store} clients=${clients} joins=${joins} at=${at}/>
-    ${kind === 'channel' && html`<${SubscriberLists} at=${at} channel=${name}/>`}
+    ${kind === 'channel' && html`<${SubscriptionList} at=${at} channel=${name}/>`}
     ${browse && store.scheduled > 0 && html`<${Scheduled} store=${place} total=${store.scheduled} manage=${manage}/>`}
     <div class="stack">${browse && html`<${Messages} store=${place} depth=${store.depth} newest=${store.last_event_id} manage=${manage}/>`}
       <${Day} path="${path}/history" at=${at}/></div>`;

@@ -1,4 +1,4 @@
-// Links, topics, users and rights: lists of definitions, each with its form.
+// Links, users and rights: lists of definitions, each with its form.
 import { ask, post, query, segment, session, useRights } from './api.js';
 import { BrokerChoice, Plain, Sheet, Table, typing, usePages } from './controls.js';
 import { SettingsForm, ticks, useDiscard, Warnings, words } from './form.js';
@@ -163,27 +163,6 @@ export function Links({ at, brokers }) {
       }</${Head}>
     ${Form && html`<${Form} at=${at} onClose=${() => setForm(undefined)}/>`}
     <${Things} kind=${LINK} at=${at} title="Links" empty="There is none yet." columns=${columns} actions=${switches(LINK, at)}/>`;
-}
-
-/** @type {Kind} */
-const TOPIC = {
-  noun: 'topic',
-  schema: 'TopicSettings',
-  path: '/topics',
-  first: ['topic_string', 'publish', 'subscribe', 'scope'],
-};
-
-/** @param {Place} props */
-export function Topics({ at, brokers }) {
-  const columns = [
-    column('Topic string', 'topic_string'),
-    column('Publish', 'publish'),
-    column('Subscribe', 'subscribe'),
-    column('Scope', 'scope'),
-  ];
-  return html`<${Head} title="Topics of ${at}" sub="A topic needs no definition. One with a definition gives settings and permissions to its subtopics.">
-      <${BrokerChoice} page="topics" at=${at} brokers=${brokers}/></${Head}>
-    <${Things} kind=${TOPIC} at=${at} title="Topics" empty="There is none yet." columns=${columns}/>`;
 }
 
 /** @type {Kind} */

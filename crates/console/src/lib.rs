@@ -36,6 +36,7 @@ files! {
     "controls.js": "text/javascript; charset=utf-8",
     "form.js": "text/javascript; charset=utf-8",
     "things.js": "text/javascript; charset=utf-8",
+    "topics.js": "text/javascript; charset=utf-8",
     "bridges.js": "text/javascript; charset=utf-8",
     "policies.js": "text/javascript; charset=utf-8",
     "stores.js": "text/javascript; charset=utf-8",

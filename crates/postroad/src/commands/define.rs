@@ -7,7 +7,9 @@ use super::print::{self, Column, cell};
 use super::values::name_matches;
 use clap::Args;
 use postroad_api::Remarks;
+use postroad_model::compatibility::Compatibility;
 use postroad_model::fields::{Members, Settings};
+use postroad_model::pattern;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
@@ -128,9 +130,13 @@ impl<T: DeserializeOwned> Kind<T> {
                 None => wanted != shown,
             }
         };
+        // A pattern is stored as it is written or converted, depending on the broker's compatibility.
+        let mut converted = wanted.clone();
+        let is_convertible = pattern::convert(S::NOUN, &mut converted, Compatibility::NEWEST).is_empty();
         let differences: Vec<&str> = wanted
             .iter()
             .filter(|(setting, value)| !value.is_null() && differs(setting, value))
+            .filter(|(setting, _)| !is_convertible || differs(setting, &converted[*setting]))
             .map(|(setting, _)| setting.as_str())
             .collect();
         if differences.is_empty() {
@@ -149,9 +155,15 @@ impl<S: Said> Definition<S> {
         let path = kind.path(&name);
         // The topic objects of the root are shown also while nobody has defined them (AU-6).
         let is_implied = |held: &Value| kind.word == "topic" && held["made_by"] == "broker";
+        let is_auto_created = |held: &Value| {
+            S::Settings::NOUN.holds_messages()
+                && (held["made_by"] == "first-use" || held["made_by"] == "transit")
+        };
         let (answer, done) = match api.find(&path)?.filter(|held| body.is_empty() || !is_implied(held)) {
-            None => (api.put(&path.flag("force", force), body.clone())?.body, "created"),
-            Some(held) => (kind.unchanged::<S::Settings>(held, &body, &name.name)?, "exists already"),
+            Some(held) if !is_auto_created(&held) => {
+                (kind.unchanged::<S::Settings>(held, &body, &name.name)?, "exists already")
+            }
+            _ => (api.put(&path.flag("force", force), body.clone())?.body, "created"),
         };
         kind.done(api, &answer, &body, done)
     }

@@ -40,6 +40,7 @@ mod shared_queue;
 mod sites;
 pub(crate) mod status;
 pub(crate) mod stores;
+pub(crate) mod subscriptions;
 pub(crate) mod target;
 pub(crate) mod topics;
 pub(crate) mod transactions;

@@ -1,4 +1,4 @@
-//! `postroad topic`, `stream` and `subscription`: settings of topics, and queued programs that publish and subscribe.
+//! `postroad topic` and `stream`: settings of topics, and queued programs that publish and subscribe.
 
 use super::api::{Api, ApiArgs, Path, read};
 use super::define::Kind;
@@ -6,10 +6,8 @@ use super::definitions::Verb;
 use super::failure::{Failure, Outcome};
 use super::print::{self, cell, written, yes_or_no};
 use clap::{Args, Subcommand};
-use postroad_api::{
-    DefinitionView, Inherited, MatchView, ObjectView, Purged, Remarks, StreamCheck, TopicView,
-};
-use postroad_model::definition::{StreamSettings, SubscriptionSettings, TopicSettings};
+use postroad_api::{DefinitionView, Inherited, MatchView, Purged, Remarks, StreamCheck, TopicView};
+use postroad_model::definition::{StreamSettings, TopicSettings};
 use postroad_model::fields::unit::show_duration;
 
 /// Topic objects: settings for a topic and all topics below it
@@ -106,20 +104,6 @@ enum StreamVerb {
     },
 }
 
-/// Subscriptions: copy a topic's publications to a queue
-#[derive(Debug, Args)]
-#[command(after_help = "\
-Examples:
-  postroad subscription create results --topic 'Sport/Soccer/#' --to RESULTS
-  postroad subscription create legacy --topic 'Sport/#' --to OLD.PROGRAM --form rfh2
-  postroad subscription list")]
-pub(crate) struct SubscriptionCommand {
-    #[command(flatten)]
-    api: ApiArgs,
-    #[command(subcommand)]
-    verb: Verb<SubscriptionSettings>,
-}
-
 const TOPIC: Kind<DefinitionView<TopicSettings>> = Kind {
     word: "topic",
     collection: "topics",
@@ -145,20 +129,6 @@ const STREAM: Kind<DefinitionView<StreamSettings>> = Kind {
         ("STREAM", |s| cell(&s.name)),
         ("TOPIC STRING", |s| written(&s.definition.topic_string)),
         ("STATE", |s| if s.warnings.is_empty() { "ok".to_owned() } else { s.warnings.join("; ") }),
-    ],
-};
-
-const SUBSCRIPTION: Kind<ObjectView> = Kind {
-    word: "subscription",
-    collection: "subscriptions",
-    exists: "SUBSCRIPTION_EXISTS",
-    first: &["name", "topic", "to"],
-    columns: &[
-        ("SUBSCRIPTION", |s| cell(&s.name)),
-        ("OWNER", |s| cell(&s.owner)),
-        ("TOPICS", |s| cell(&s.channel)),
-        ("TO", |s| written(s.settings.topics.as_ref().map_or("", |topics| &topics.to))),
-        ("WAITING", |s| cell(&s.backlog)),
     ],
 };
 
@@ -199,13 +169,6 @@ impl StreamCommand {
             StreamVerb::Check { network: false } => check(&api),
             StreamVerb::Check { network: true } => check_network(&api),
         }
-    }
-}
-
-impl SubscriptionCommand {
-    /// Does it.
-    pub(crate) fn run(self) -> Outcome {
-        self.verb.run(&self.api.connect()?, &SUBSCRIPTION)
     }
 }
 

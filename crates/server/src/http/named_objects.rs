@@ -31,8 +31,7 @@ pub(super) struct Native {
     name: String,
 }
 
-/// The names in the path of a client's subscription; the owner is written `client:ID`, or
-/// `global` for one that clients without an id share.
+/// The names in the path of any subscription. The owner is `client:ID`, `global` for one that clients without an id share, or `native`.
 #[derive(Deserialize)]
 pub(super) struct Owned {
     channel: String,
@@ -53,10 +52,13 @@ impl ObjectPath for Native {
 
 impl ObjectPath for Owned {
     fn key(self) -> ApiResult<Key> {
+        if self.owner == "native" {
+            return Native { channel: self.channel, name: self.name }.key();
+        }
         // A blank id stands for all clients that have none.
         let client = if self.owner == "global" { Some("") } else { self.owner.strip_prefix("client:") };
         let Some(client) = client else {
-            let text = format!("the owner '{}' must be written client:ID, or global", self.owner);
+            let text = format!("the owner '{}' must be written client:ID, global or native", self.owner);
             return Err(ApiError::bad_value(&self.owner, "owner", text));
         };
         Ok(Key { channel: self.channel, owner: Some(client.to_owned()), name: self.name })

@@ -5,9 +5,11 @@ use super::answers::Large;
 use super::body::{Names, NoParams, Params};
 use super::errors::{ApiError, ApiResult};
 use super::paging::{PageParams, first_page};
+use crate::handoff::admin::AdminError;
 use axum::Json;
-use postroad_api::{DemandView, Disposal, Items, NetworkBrokerView, Retirement, ask};
-use postroad_resolver::Intent;
+use postroad_api::{DemandView, Disposal, Items, MatchView, NetworkBrokerView, Retirement, ask};
+use postroad_model::refusal::Code;
+use postroad_resolver::{Intent, Place};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -47,7 +49,32 @@ pub(super) async fn explain(
     let meaning = postroad_adapter_openwire::other_meaning(&address);
     let mut explanation = app.admin.ask(ask::explain(address, intent)).await?;
     explanation.notes.extend(meaning);
+    if let (Intent::Put, Ok(Place::Topic(topic) | Place::Channel(topic))) = (intent, &explanation.result) {
+        explanation.notes.extend(receivers(&app, topic.clone()).await?);
+    }
     Ok(Json(explanation.json(verbose)))
+}
+
+/// Receivers of a publication that an explanation names at most.
+const RECEIVERS: usize = 100;
+
+/// A line for each subscription, join and broker that gets the publications of a topic, as far as the caller may see it.
+async fn receivers(app: &App, topic: String) -> ApiResult<Vec<String>> {
+    let (found, total) = match app.admin.ask(ask::match_topic(topic, RECEIVERS)).await {
+        Err(AdminError::Refused(refusal)) if refusal.code == Code::NotAuthorized => {
+            return Ok(vec!["its receivers are not listed: that needs 'view' for the topic".to_owned()]);
+        }
+        result => result?,
+    };
+    let more =
+        (total > RECEIVERS).then(|| "there are more receivers: 'postroad subscription list'".to_owned());
+    Ok(found.iter().map(receiver_note).chain(more).collect())
+}
+
+fn receiver_note(MatchView { subscription, filter, to, gets, why }: &MatchView) -> String {
+    let verb = if *gets { "goes to" } else { "does not go to" };
+    let through = to.as_ref().map(|to| format!("{to}, through ")).unwrap_or_default();
+    format!("{verb} {through}{subscription} ({filter}): {why}")
 }
 
 /// `?queue=`.

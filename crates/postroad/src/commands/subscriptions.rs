@@ -1,0 +1,182 @@
+//! `postroad subscription`: all forms of subscription under one noun.
+
+use super::api::{Api, ApiArgs, Path, read};
+use super::define::{Definition, Kind, Name, Pattern};
+use super::events::{BrowseArgs, PurgeArgs};
+use super::failure::{Failure, Outcome};
+use super::flags::Flags;
+use super::print::{cell, written};
+use clap::{Args, Subcommand};
+use postroad_api::ObjectView;
+use postroad_model::definition::SubscriptionSettings;
+use postroad_model::fields::Members;
+use postroad_model::pattern::{self, Purpose};
+
+/// Subscriptions: those of clients, MQTT sessions, named objects, and those that fill a queue
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  postroad subscription list
+  postroad subscription show nightly --owner client:reports
+  postroad subscription browse nightly --max 10
+  postroad subscription create results --topic 'Sport/Soccer/#' --to RESULTS
+  postroad subscription create legacy --topic 'Sport/#' --to OLD.PROGRAM --form rfh2")]
+pub(crate) struct SubscriptionCommand {
+    #[command(flatten)]
+    api: ApiArgs,
+    #[command(subcommand)]
+    verb: Verb,
+}
+
+#[derive(Debug, Subcommand)]
+enum Verb {
+    /// Create one that copies publications to a queue; repeating the command changes nothing
+    Create(Box<Definition<Flags<SubscriptionSettings>>>),
+    /// Change the settings of one that copies publications to a queue
+    Alter(Box<Definition<Flags<SubscriptionSettings>>>),
+    /// Show the settings and state of one
+    #[command(visible_alias = "info")]
+    Show(Choice),
+    /// List all
+    #[command(visible_alias = "ls")]
+    List(Pattern),
+    /// Show the backlog of one
+    Browse {
+        #[command(flatten)]
+        choice: Choice,
+        #[command(flatten)]
+        which: BrowseArgs,
+    },
+    /// Remove messages from the backlog of one
+    Purge {
+        #[command(flatten)]
+        choice: Choice,
+        #[command(flatten)]
+        which: PurgeArgs,
+    },
+    /// Delete one, with its backlog
+    #[command(visible_alias = "rm")]
+    Delete {
+        #[command(flatten)]
+        choice: Choice,
+        /// Detach its consumers
+        #[arg(long)]
+        force: bool,
+    },
+}
+
+/// One row of the list.
+#[derive(Debug, Args)]
+struct Choice {
+    #[command(flatten)]
+    name: Name,
+    /// Its owner, if several have that name: native, global or client:ID
+    #[arg(long)]
+    owner: Option<String>,
+    /// Its topic, filter or channel, if several have that name
+    #[arg(long)]
+    topic: Option<String>,
+}
+
+const SUBSCRIPTION: Kind<ObjectView> = Kind {
+    word: "subscription",
+    collection: "subscriptions",
+    exists: "SUBSCRIPTION_EXISTS",
+    first: &["name", "topic", "to", "owner", "channel", "backlog"],
+    columns: &[
+        ("SUBSCRIPTION", |s| cell(&s.name)),
+        ("OWNER", |s| cell(&s.owner)),
+        ("TOPICS", |s| cell(&s.channel)),
+        ("TO", |s| written(s.settings.topics.as_ref().map_or("", |topics| &topics.to))),
+        ("WAITING", |s| cell(&s.backlog)),
+    ],
+};
+
+/// The list that has every form.
+fn all() -> Path {
+    Path::of("named-objects")
+}
+
+fn path_of(view: &ObjectView) -> Path {
+    Path::of(SUBSCRIPTION.collection).name(&view.channel).name(&view.owner).name(&view.name)
+}
+
+/// Whether `subscription create` or the configuration file has defined it.
+fn is_definition(view: &ObjectView) -> bool {
+    let fills_queue = view.settings.topics.as_ref().is_some_and(|topics| !topics.to.is_empty());
+    fills_queue && view.owner == "native" && ["operator", "configuration"].contains(&view.created_by)
+}
+
+impl Choice {
+    /// The subscription that is meant. A definition comes first, as its name is unique.
+    fn find(&self, api: &Api) -> Outcome<Option<ObjectView>> {
+        let name = &self.name.name;
+        let stored =
+            self.topic.as_ref().and_then(|it| pattern::Pattern::parse(it, Purpose::Subscription).ok());
+        let mut found = Vec::new();
+        for item in api.list(&all().query("match", name))? {
+            let view: ObjectView = read(&item)?;
+            let has_topic = self.topic.as_ref().is_none_or(|topic| *topic == view.channel)
+                || stored.as_ref().is_some_and(|stored| stored.as_str() == view.channel);
+            if view.name == *name && has_topic && self.owner.as_ref().is_none_or(|it| *it == view.owner) {
+                found.push(view);
+            }
+        }
+        if let Some(at) = found.iter().position(is_definition) {
+            return Ok(Some(found.swap_remove(at)));
+        }
+        if let [first, _, ..] = &found[..] {
+            let what = format!("{} subscriptions are named '{}'", found.len(), cell(name));
+            let (owner, topic) = (cell(&first.owner), cell(&first.channel));
+            let advice = format!(
+                "choose one of 'postroad subscription list', as in --owner '{owner}' --topic '{topic}'"
+            );
+            return Err(Failure::failed(what).with_advice(advice));
+        }
+        Ok(found.pop())
+    }
+
+    fn not_found(&self) -> Failure {
+        let what =
+            format!("there is no such subscription '{}' [SUBSCRIPTION_NOT_FOUND]", cell(&self.name.name));
+        Failure::failed(what).with_advice("see 'postroad subscription list'".to_owned())
+    }
+
+    /// The path of its state and backlog.
+    fn state(&self, api: &Api) -> Outcome<Path> {
+        self.find(api)?.as_ref().map(path_of).ok_or_else(|| self.not_found())
+    }
+
+    /// The path of its state, unless it is a definition. The broker reports a name that nothing has.
+    fn undefined(&self, api: &Api) -> Outcome<Option<Path>> {
+        match self.find(api)? {
+            None if self.owner.is_some() || self.topic.is_some() => Err(self.not_found()),
+            found => Ok(found.filter(|view| !is_definition(view)).as_ref().map(path_of)),
+        }
+    }
+}
+
+impl SubscriptionCommand {
+    /// Does it.
+    pub(crate) fn run(self) -> Outcome {
+        let api = self.api.connect()?;
+        match self.verb {
+            Verb::Create(definition) => definition.create(&api, &SUBSCRIPTION, false),
+            Verb::Alter(definition) => definition.alter(&api, &SUBSCRIPTION),
+            Verb::List(pattern) => {
+                pattern.list(&api, api.list(&all())?, 1, SUBSCRIPTION.columns, "subscriptions")
+            }
+            Verb::Show(choice) => match choice.undefined(&api)? {
+                Some(path) => api.show(&api.get(&path)?, SUBSCRIPTION.first),
+                None => SUBSCRIPTION.show(&api, &choice.name),
+            },
+            Verb::Browse { choice, which } => which.run(&api, choice.state(&api)?.word("events")),
+            Verb::Purge { choice, which } => which.run(&api, &choice.state(&api)?.word("purge")),
+            Verb::Delete { choice, force } => {
+                let path = choice.undefined(&api)?.map(|path| path.flag("force", force));
+                let answer = api.delete(&path.unwrap_or_else(|| SUBSCRIPTION.path(&choice.name)))?;
+                SUBSCRIPTION.done(&api, &answer, &Members::new(), "deleted")
+            }
+        }
+    }
+}

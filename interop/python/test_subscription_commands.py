@@ -1,0 +1,79 @@
+"""Operators find every form of subscription under one noun, and write patterns in either spelling."""
+
+import json
+
+import pytest
+
+from harness import eventually, proves
+from harness.mqtt import Device
+
+
+def run(broker, *arguments):
+    done = broker.cli(*arguments)
+    assert done.returncode == 0, done.stderr
+    return done.stdout
+
+
+def rows(broker):
+    return json.loads(run(broker, "subscription", "list", "--json"))["items"]
+
+
+@pytest.fixture
+def subscribed(make_broker):
+    """A broker with one subscription of each form, each with a backlog of one publication on `news/eu`."""
+    broker = make_broker()
+    broker.channels("news/eu")
+    broker.queues("archive")
+    broker.object("news/eu", "object")
+    run(broker, "subscription", "create", "binding", "--topic", "news/#", "--to", "archive")
+    for client_id, topic in [("desk", "news/#"), ("night/shift", "news/eu")]:
+        run(broker, "subscribe", topic, "--durable", "daily", "--client-id", client_id, "--timeout", "1ms")
+    device = Device(broker.mqtt_port, "van", clean=False, expiry=600)
+    device.connect()
+    device.subscribe("news/+", qos=1)
+    device.leave()
+    run(broker, "publish", "topic://news/eu", "headline")
+    eventually(lambda: sorted(row["backlog"] for row in rows(broker)), [0, 1, 1, 1, 1])
+    return broker
+
+
+def test_each_row_is_shown_browsed_purged_and_deleted_under_its_name(subscribed):
+    assert "--owner" in subscribed.cli("subscription", "show", "daily").stderr
+    for row in rows(subscribed):
+        choice = [row["name"], *(["--owner", row["owner"]] if row["name"] == "daily" else [])]
+        assert json.loads(run(subscribed, "subscription", "show", *choice, "--json"))["name"] == row["name"]
+        assert ("headline" in run(subscribed, "subscription", "browse", *choice)) == (row["backlog"] == 1)
+        run(subscribed, "subscription", "purge", *choice, "--all")
+        assert "headline" not in run(subscribed, "subscription", "browse", *choice)
+        run(subscribed, "subscription", "delete", *choice)
+    assert rows(subscribed) == []
+    assert subscribed.api.must("GET", "subscriptions")["items"] == []
+
+
+def test_explain_names_each_receiver(subscribed):
+    explanation = run(subscribed, "explain", "topic://news/eu")
+    for receiver in ("archive", "object", "desk", "night%2Fshift", "van"):
+        assert receiver in explanation
+    proves("EXP-1")
+
+
+def test_create_defines_an_auto_created_channel(make_broker):
+    broker = make_broker(auto_create=True)
+    broker.connect().receiver("topic://news").close()
+    assert broker.show("channels", "news")["made_by"] != "operator"
+    run(broker, "channel", "create", "news")
+    assert [broker.show("channels", "news")[it] for it in ("made_by", "retention")] == ["operator", "log"]
+
+
+def test_a_pattern_matches_in_either_spelling_or_is_refused_with_the_right_one(make_broker):
+    config = '[[queue]]\nname = "q0"\n[[subscription]]\nname = "q0"\ntopic = "order.>"\nto = "q0"\n'
+    broker = make_broker(config=config, broker='compatibility = "0.5"')
+    for queue, pattern in [("q1", "order.#"), ("q2", "order.*.eu"), ("q3", "order.*")]:
+        broker.queues(queue)
+        for _ in range(2):
+            run(broker, "subscription", "create", queue, "--topic", pattern, "--to", queue)
+    run(broker, "publish", "topic://order.created.eu", "x")
+    eventually(lambda: broker.depths("queue:q0", "queue:q1", "queue:q2", "queue:q3"), [1, 1, 1, 0])
+    refused = broker.cli("subscription", "create", "wrong", "--topic", "order/*", "--to", "q0")
+    assert refused.returncode == 1 and "'order/+'" in refused.stderr
+    proves("WC-10")
