@@ -478,6 +478,37 @@ def two_consumers_share_a_serial_object(make):
     return first_to_receive(first=first, second=second)
 
 
+@probe("pattern-spellings", before=["marker"], after=["order", "marker"])
+def a_subscription_has_wildcards_between_dots(make):
+    broker = make()
+    broker.queues("orders")
+    broker.api.must("PUT", "subscriptions", "dotted", body={"topic": "order.#", "to": "orders"})
+    broker.api.must("PUT", "subscriptions", "marker", body={"topic": "marker", "to": "orders"})
+    client = broker.connect()
+    client.sender("topic://order.created").send("order")
+    client.sender("topic://marker").send("marker")
+    return bodies_up_to(client.receiver("orders"), "marker")
+
+
+@probe("channels-take-publications", before=0, after=1)
+def a_topic_has_a_channel_at_the_broker_of_its_subscriber(make):
+    a, b = make(name="A"), make(name="B")
+    b.channels("news")
+    a.link(b)
+    client = b.connect()
+    client.receiver("topic://news")
+    marker = client.receiver("topic://marker")
+    eventually(lambda: any(entry["name"] == "marker" for entry in a.api.must("GET", "network", "demand")["items"]))
+    for topic in ("news", "marker"):
+        a.connect().sender(f"topic://{topic}").send(topic)
+    assert marker.accept(1) == ["marker"]
+    return b.depth("news")
+
+
+def bodies_up_to(receiver, last):
+    return [*iter(lambda: receiver.receive().body, last), last]
+
+
 def documented_rows():
     """The name of each row, with the value from which its new behaviour applies."""
     sections = re.findall(r"^## From \S+ to (\S+)\n([^#]*)", (ROOT / "docs/reference/compatibility.md").read_text(), re.MULTILINE)

@@ -59,6 +59,7 @@ def test_opposite_one_way_links_keep_their_own_filters(pair):
     assert a.connect().receiver("INBOX").accept(1) == ["for A"]
 
 
+@pytest.mark.compatibility("0.4")
 def test_a_misspelt_exclude_is_reported(pair):
     a, b = pair
     created = a.cli("link", "create", "B", "--address", b.url, "--set", 'exclude=[{"kind":"topic","match":"SECRET.>"}]')
@@ -70,6 +71,7 @@ def test_a_misspelt_exclude_is_reported(pair):
     proves("NET-607")
 
 
+@pytest.mark.compatibility("0.4")
 def test_upgrade_check_names_the_links(pair):
     a, b = pair
     a.link(b, "to-b", exclude=[{"kind": "queue", "match": "INBOX.#"}])
@@ -77,4 +79,4 @@ def test_upgrade_check_names_the_links(pair):
     a.stop()
     stopped = json.loads(a.cli("upgrade", "check", str(a.data), "--json").stdout)["stopped"]
     reasons = {it["name"]: it["reason"] for it in reversed(stopped)}
-    assert "exclude 'INBOX.#'" in reasons["B.to-a"] and "write * for one level" in reasons["to-b"]
+    assert "exclude 'INBOX.#'" in reasons["B.to-a"] and "write 'INBOX.>'" in reasons["to-b"]

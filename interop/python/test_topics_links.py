@@ -1,5 +1,7 @@
 """Publications between linked brokers (topics-and-streams, tables A and G)."""
 
+import pytest
+
 from harness import eventually, proves
 from test_topics import CONTROL, DEFAULT, command, parsed
 
@@ -233,6 +235,7 @@ def test_subscriptions_of_two_brokers_do_not_feed_each_other_for_ever(make_broke
     assert a.connect().receiver("DLQ").receive(30).annotations["x-opt-postroad-dl-reason"] == "ROUTE_LOOP"
 
 
+@pytest.mark.compatibility("0.4")
 def test_operators_are_warned_when_a_channel_closes_a_topic_to_linked_brokers(make_broker):
     a, b = linked(make_broker, "A", "B")
     subscriber(a, "news")

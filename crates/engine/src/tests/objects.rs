@@ -150,7 +150,7 @@ fn an_acknowledgement_finishes_all_below_but_what_was_returned() {
          got A = 1
          ack A 3
          view c::d last_event_id=0
-         stored c = 1..6
+         stored c = 1 4..6
          ack A 1
          view c::d last_event_id=3
          stored c = 4..6"
@@ -427,9 +427,9 @@ fn a_selector_does_not_pin_what_it_does_not_want() {
          stored c =
          view c::d last_event_id=5
          publish c 6{k=1} 7 8
-         stored c = 6..8
+         stored c = 6
          crash
-         stored c = 6..8
+         stored c = 6
          consume A c::d
          got A = 6
          ack A 6
@@ -460,7 +460,7 @@ fn what_came_back_and_left_the_channel_pins_nothing() {
              got B = 1
              cut X
              cut B
-             stored c = 1 2
+             stored c = 1
              {leaves}
              stored c =
              publish c 3..5{{k=2}}
@@ -484,7 +484,7 @@ fn what_came_back_and_left_the_channel_pins_nothing() {
          publish c 1{k=1,ttl=50} 2{k=2}
          got A = 1
          wait 100
-         stored c = 2
+         stored c =
          cut A
          stored c =
          publish c 3{k=2}
@@ -498,7 +498,7 @@ fn what_came_back_and_left_the_channel_pins_nothing() {
          publish c 1..3{k=1} 4{k=2} 5{k=1}
          got A = 4
          ack A 4
-         stored c = 1..5
+         stored c = 1..3 5
          purge c 1..3
          stored c = 5
          purge c 5..5
@@ -518,7 +518,7 @@ fn objects_are_purged_by_range_and_filter() {
          object c::d
          publish c 1..6
          purge c::d 2..3
-         stored c = 1..6
+         stored c = 1 4..6
          purge c::d 1..1
          stored c = 4..6
          purge c::d filter=\"x = 1\"
@@ -600,7 +600,7 @@ fn a_clients_subscription_lives_by_its_name() {
          ack S 2
          view t::cid/S last_event_id=0 backlog=2
          detach S
-         stored t = 1..3",
+         stored t = 1 3",
     );
     assert!(subscription(&mut broker, "cid", "S", false).contains("SubscriptionFound"));
     assert!(subscription(&mut broker, "other", "S", false).contains("ObjectNotFound"));
