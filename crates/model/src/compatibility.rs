@@ -271,8 +271,8 @@ behaviours! {
     PatternSpellings("pattern-spellings", V0_5, Scope::CommandLine) {
         before: "A pattern in another spelling, such as `order.>` for topics, is stored as written and matches only that very name. \
             The response and `check` warn.",
-        after: "A pattern in a request or in the configuration file matches in both spellings, or is refused with the right one. \
-            Stored definitions keep their meaning.",
+        after: "A pattern in a request, or in a configuration file that sets this value, matches in both spellings, or is refused \
+            with the right one. Stored definitions keep their meaning.",
     }
     ChannelsTakePublications("channels-take-publications", V0_5, Scope::AllListeners) {
         before: "The subscribers of a defined channel get publications of linked brokers only through joins and interest settings.",
