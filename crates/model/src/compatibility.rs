@@ -272,4 +272,15 @@ behaviours! {
         before: "The `resource` of an audit record is the path or the address of the request, such as `queues/orders/purge`.",
         after: "Each resource has one spelling, such as `queue://orders` or `links/munich`.",
     }
+    PatternSpellings("pattern-spellings", V0_5, Scope::CommandLine) {
+        before: "A pattern in another spelling, such as `order.>` for topics, is stored as written and matches only that very name. \
+            The response and `check` warn.",
+        after: "A pattern in a request, or in a configuration file that sets this value, matches in both spellings, or is refused \
+            with the right one. Stored definitions keep their meaning.",
+    }
+    ChannelsTakePublications("channels-take-publications", V0_5, Scope::AllListeners) {
+        before: "The subscribers of a defined channel get publications of linked brokers only through joins and interest settings.",
+        after: "They get them as subscribers of a plain topic do, unless the channel has interest settings or a join to another \
+            broker, here or at a neighbour. Set `can_receive` on a channel that a filtered join feeds from further away.",
+    }
 }
