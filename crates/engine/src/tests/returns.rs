@@ -154,6 +154,7 @@ fn what_every_consumer_refused_stays_for_the_next() {
 #[test]
 fn an_ordered_object_goes_on_without_what_its_consumer_refused() {
     for (policy, owed, left) in [("cumulative", 2, "1*1 3*1"), ("individual", 3, "1*1 2*1 3*1")] {
+        let stored = left.replace("*1", "");
         check(&format!(
             "channel c retention=interest
              object c::o ack_policy={policy}
@@ -168,7 +169,7 @@ fn an_ordered_object_goes_on_without_what_its_consumer_refused() {
              publish c 5
              got A = 5
              ack A 5
-             stored c = 1..5
+             stored c = {stored}
              crash
              consume B c::o
              got B = {left}

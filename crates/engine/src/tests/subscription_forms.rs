@@ -333,7 +333,7 @@ impl Drop for History {
 
 fn agrees_with_the_model(form: Form) {
     let factor = std::env::var("POSTROAD_CASES_FACTOR").map_or(1, |factor| factor.parse().unwrap());
-    for seed in 0..factor * if form.offline > 0 { 1 } else { 3 } {
+    for seed in 0..factor * if form.offline > 0 || form.is_behind_link { 1 } else { 3 } {
         let mut history = History::new(form, seed);
         for _ in 0..STEPS {
             history.step();

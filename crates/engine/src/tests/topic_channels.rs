@@ -38,12 +38,11 @@ fn channels_of_topics_that_were_used_once_are_deleted() {
     let mut broker =
         Broker::with(BrokerSettings { auto_create_channels, client_memory: 1 << 20, ..Broker::settings() });
     continue_with(&mut broker, "channel defined\nconsume D topic://durable durable=d\ndetach D");
-    for number in 0..400 {
+    let orders = (0..400).map(|number| {
         let topic = format!("topic://order/{number}");
-        let script =
-            format!("consume S {topic}\npublish {topic} 1 by=p{number}\ngot S = 1\nclose S\ncut p{number}");
-        continue_with(&mut broker, &script);
-    }
+        format!("consume S {topic}\npublish {topic} 1 by=p{number}\ngot S = 1\nclose S\ncut p{number}")
+    });
+    continue_with(&mut broker, &orders.collect::<Vec<_>>().join("\n"));
     let channels = &broker.engine.state().channels;
     assert!(channels.len() < 40, "{} channels are left", channels.len());
     assert!(channels.contains_key("defined") && channels.contains_key("durable"));
