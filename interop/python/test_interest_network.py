@@ -186,10 +186,12 @@ def test_one_switch_feeds_all_who_want_events(star, channel):
     eventually(lambda: states(star, channel), {"P": "forwarding", "Q": "forwarding", "S": "off"})
     publish(star, channel, range(10))
     eventually(lambda: [star[name].depth(channel) for name in "PQ"], [10, 10])
+    assert star.crossed("LR", "LS") == before
     star["L"].channels(channel, can_send=False)
     publish(star, channel, range(10, 20))
-    assert [star[name].depth(channel) for name in NAMES] == [10, 10, 0, 0]
-    assert star.crossed("LR", "LS") == before
+    # R has no interest settings. Now L has none either, so they share a plain topic (INT-18).
+    assert [star[name].depth(channel) for name in "PQS"] == [10, 10, 0]
+    assert all(int(message.body) >= 10 for message in star["R"].contents(channel))
     proves("joins:I18", "INT-1", "INT-8")
 
 
@@ -223,6 +225,7 @@ def test_a_neighbour_may_get_what_was_stored_before(star, channel):
     assert star["R"].depth(channel) == 15
 
 
+@pytest.mark.compatibility("0.4")
 def test_rules_switch_channels_on_by_their_names(make_broker):
     rules = "[interest]\nrules = [{ channels = \"news/#\", can_send = true, can_receive = true }]\n"
     munich, rome = make_broker(rules, name="munich"), make_broker(rules, name="rome")

@@ -103,6 +103,7 @@ def test_a_team_neither_redirects_nor_finds_a_queue_that_it_is_denied(make_site)
     assert explained == {"pay.alias": 403, "pay.mine": 200}
 
 
+@pytest.mark.compatibility("0.4")
 def test_an_operator_is_warned_of_an_entry_that_misses_and_of_an_inherited_session(make_site):
     site = make_site()
     for number, queue in enumerate(("pay.#", "queue://pay", "a,b")):

@@ -135,11 +135,8 @@ pub(super) fn definition_response(
     let unserved = if noun == Noun::Link { links::unservable_queue(state, name) } else { None };
     let warning = unserved.or_else(|| leads_nowhere(state, name, &defined.definition));
     let warnings = warning.map(|refusal| refusal.message).into_iter();
-    let mut of_topics = pattern::warnings(&defined.definition);
-    if of_topics.is_empty() {
-        of_topics = topics::topic_warnings(state, noun, name);
-    }
-    let warnings = warnings.chain(of_topics);
+    let warnings = warnings.chain(topics::topic_warnings(state, noun, name));
+    let warnings = warnings.chain(pattern::warnings(&defined.definition));
     let bridge = BridgeSettings::unwrap(&defined.definition);
     let warnings = warnings.chain(bridge.into_iter().flat_map(|bridge| bridges::warnings(state, bridge)));
     let link = state.links.named(name).filter(|_| noun == Noun::Link);
