@@ -198,3 +198,14 @@ def test_sync_deletes_users_but_nothing_that_the_caller_is_denied(make_broker):
     assert "hr.pay" in names(broker.api.must("POST", "config", "reload", query="?sync=true")["deleted"])
     broker.api.login = ("app", password)
     assert broker.api.call("GET", "status").status == 401
+
+
+def test_create_defines_a_queue_that_a_link_created_for_transit(make_broker):
+    a, b, c = (make_broker(name=name) for name in "ABC")
+    a.queues("q"), c.queues("q")
+    a.link(b), b.link(c)
+    receiver = c.connect().receiver("q")
+    a.connect().sender("q").send("passes", durable=True)
+    assert receiver.accept(1) == ["passes"] and b.show("queues", "q")["made_by"] == "transit"
+    assert b.cli("queue", "create", "q").returncode == 0
+    assert b.show("queues", "q")["made_by"] == "operator"

@@ -149,7 +149,9 @@ impl<S: Said> Definition<S> {
         let path = kind.path(&name);
         // The topic objects of the root are shown also while nobody has defined them (AU-6).
         let is_implied = |held: &Value| kind.word == "topic" && held["made_by"] == "broker";
-        let is_auto_created = |held: &Value| kind.word == "queue" && held["made_by"] == "first-use";
+        let is_auto_created = |held: &Value| {
+            kind.word == "queue" && matches!(held["made_by"].as_str(), Some("first-use" | "transit"))
+        };
         let defined = api.find(&path)?.filter(|held| !is_auto_created(held));
         let (answer, done) = match defined.filter(|held| body.is_empty() || !is_implied(held)) {
             None => (api.put(&path.flag("force", force), body.clone())?.body, "created"),
