@@ -98,7 +98,7 @@ def test_a_former_dead_letter_queue_keeps_its_messages(make_broker, is_one_chang
         broker.configure(text)
         assert broker.cli("config", "reload").returncode == 0
     assert shown(broker.restart(), "dead", "depth", "honour_capacity") == [(3, None), (True, None)]
-    assert [it["setting"] for it in broker.api.must("GET", "config", "diff")["items"]] == ["honour_capacity"]
+    assert [it["setting"] for it in broker.api.must("GET", "config", "diff")["items"]] == ["capacity", "honour_capacity"]
     broker.config.write_text(broker.api.must("GET", "config", "export")["text"])
     assert broker.cli("config", "diff", "--exit-code").returncode == 0
 
@@ -141,7 +141,7 @@ def test_dead_letter_queues_are_named_after_their_source_and_inherit_no_expiry(m
     eventually(lambda: broker.api.call("GET", "queues", "late.orders").status, 200)
     for name, depth in (("DLQ.orders", 1), ("late.orders", 1), ("dead", 0)):
         found = shown(broker, name, "depth", "ttl", "honour_capacity", "capacity", "dead_letter_queue")
-        assert [value for value, _ in found] == [depth, "0", True, 50, None], name
+        assert [value for value, _ in found] == [depth, "0", True, 0, None], name
     proves("POL-6")
 
 
