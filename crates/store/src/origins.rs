@@ -90,8 +90,8 @@ impl Origins {
     }
 
     /// Remembers what a checkpoint knows of an origin store.
-    pub fn restore(&mut self, store: StoreUid, known: KnownOrigins) {
-        self.by_store.insert(store, Taken::of(&known));
+    pub fn restore(&mut self, store: StoreUid, known: &KnownOrigins) {
+        self.by_store.insert(store, Taken::of(known));
     }
 
     /// The known numbers of each origin store, for a checkpoint.
@@ -384,7 +384,7 @@ mod tests {
             }
             let mut restored = Origins::default();
             for (uid, known) in origins.known() {
-                restored.restore(uid, known);
+                restored.restore(uid, &known);
             }
             for id in (1..200_000).step_by(331).chain(model.iter().copied()) {
                 prop_assert_eq!(restored.judge(at(id)), origins.judge(at(id)));

@@ -198,18 +198,9 @@ impl Broker {
 
     /// Lets a message in that was admitted: nothing refuses it any more. The earlier step for which its answer must wait.
     pub(crate) fn let_in(&mut self, sender: Sender<'_>, admitted: Admitted, sent: Sent) -> Step {
+        let is_delay = admitted.is_delay;
         let Admitted {
-            store,
-            envelope,
-            facts,
-            due,
-            is_delay,
-            repeat,
-            message_id,
-            report,
-            repeats,
-            topic,
-            retain,
+            store, envelope, facts, due, repeat, message_id, report, repeats, topic, retain, ..
         } = admitted;
         let key = self.storage.latest_place(store, topic.as_ref().map(|topic| &*topic.name));
         if let Some(first) = repeats {

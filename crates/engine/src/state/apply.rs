@@ -317,7 +317,7 @@ impl Storage {
             }
             Record::OriginsKnown { store, origin, known } => {
                 if let Some(store) = self.state.store_mut(store) {
-                    store.origins.restore(origin, known);
+                    store.origins.restore(origin, &known);
                 }
             }
             Record::MessageIdSeen { store, message_id, event, at } => {

@@ -107,9 +107,8 @@ fn a_scheduled_delay_keeps_its_length_and_a_delivery_time_follows_the_clock() {
 
 #[test]
 fn a_deleted_queue_is_kept_through_a_step() {
-    let (mut broker, producer) = queue();
-    publish(&mut broker, &producer, "kept", None);
-    continue_with(&mut broker, "delete q force");
+    let mut broker = Broker::with(BrokerSettings { keep_deleted: HOUR, ..Broker::settings() });
+    continue_with(&mut broker, "queue q\npublish q kept\ndelete q force");
     broker.set_clock(|wall| wall + 100 * HOUR);
     broker.wait(60_000);
     assert_eq!(crate::manage::deleted::kept(broker.engine.state()).count(), 1);

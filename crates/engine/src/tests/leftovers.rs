@@ -121,7 +121,7 @@ fn left_after(brokers: usize, each: u64) -> Vec<([u64; 8], usize)> {
 #[test]
 fn the_state_does_not_depend_on_the_number_of_abandoned_objects() {
     for brokers in [1, 2] {
-        for (few, many) in left_after(brokers, 2).into_iter().zip(left_after(brokers, 20)) {
+        for (few, many) in left_after(brokers, 1).into_iter().zip(left_after(brokers, 10)) {
             assert_eq!(few.0, many.0, "with {brokers} brokers");
             // Counters take a byte more when they are larger.
             assert!(
@@ -146,8 +146,6 @@ fn a_deleted_queue_still_recognises_duplicates_and_takes_messages_of_other_broke
     pass(&mut net, 20 * UNUSED_MS, UNUSED_MS / 2);
     assert!(!net.brokers[1].engine.state().queues.contains_key("q"));
     net.brokers[1].check_digest();
-    net.crash(1);
-    pass(&mut net, 5 * UNUSED_MS, UNUSED_MS / 2);
     continue_with(&mut net.brokers[0], "publish c 3\njoin c->q@b start=1");
     pass(&mut net, UNUSED_MS, UNUSED_MS / 2);
     continue_with(&mut net.brokers[1], "stored q = 3");

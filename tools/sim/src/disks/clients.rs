@@ -184,7 +184,7 @@ impl Clients {
                 (links.producer, links.credit) = (Some(producer), credit);
             }
             Effect::ProducerCredit { link, limit, .. } if link != COORDINATOR => {
-                self.links_of(link).credit = limit
+                self.links_of(link).credit = limit;
             }
             Effect::ConsumerOpened { link, consumer, .. } => self.links_of(link).consumer = Some(consumer),
             Effect::LinkRefused { refusal, .. } => {

@@ -246,7 +246,7 @@ impl Leader {
         let (mut effects, mut commands) = (Vec::new(), Vec::new());
         let (generation, conn) = (engine.engine().generation(), session.conn);
         engine.send_ready(|to, (), ready| {
-            if to == conn { &mut effects } else { &mut *for_guests }.extend(ready)
+            if to == conn { &mut effects } else { &mut *for_guests }.extend(ready);
         });
         let numbers = |all: &[u64], first: u64, last: u64| {
             all.iter()
