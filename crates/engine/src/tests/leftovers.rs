@@ -2,7 +2,7 @@
 
 use super::broker::Broker;
 use super::network::Network;
-use super::script::continue_with;
+use super::script::{continue_with, run_lines};
 use crate::command::{ConsumerSource, ConsumerSpec};
 use crate::scheduler::mix;
 use crate::{Command, Lifetime, SessionRequest, Subscription, TemporaryNode};
@@ -65,7 +65,7 @@ fn abandon(net: &mut Network, kind: usize, number: u64) {
     let (last, client) = (net.brokers.len() - 1, format!("c{number}"));
     if let Some(scripts) = KINDS.get(kind) {
         for (script, at) in scripts.iter().zip([last, 0, last]) {
-            continue_with(&mut net.brokers[at], &script.replace('#', &number.to_string()));
+            run_lines(&mut net.brokers[at], &script.replace('#', &number.to_string()));
             net.settle();
         }
         if !scripts[1].is_empty() {

@@ -64,6 +64,14 @@ pub(crate) fn check_with(settings: BrokerSettings, script: &str) -> Broker {
 
 /// Runs a script against a broker.
 pub(crate) fn continue_with(broker: &mut Broker, script: &str) {
+    run_lines(broker, script);
+    if broker.auto_sync {
+        broker.check_digest();
+    }
+}
+
+/// The same without a replay of the journal, which is too slow for hundreds of scripts.
+pub(super) fn run_lines(broker: &mut Broker, script: &str) {
     for (number, line) in script.lines().enumerate() {
         let line = line.split(" # ").next().unwrap_or_default().trim();
         if line.is_empty() || line.starts_with('#') {
@@ -78,9 +86,6 @@ pub(crate) fn continue_with(broker: &mut Broker, script: &str) {
             (Err(refusal), None) => panic!("{at}\nrefused: {}: {refusal}", refusal.code),
             (Ok(()), Some(code)) => panic!("{at}\nnot refused with {code}"),
         }
-    }
-    if broker.auto_sync {
-        broker.check_digest();
     }
 }
 
