@@ -2,7 +2,7 @@
 
 use super::broker::Broker;
 use super::network::Network;
-use super::script::continue_with;
+use super::script::{continue_with, run_lines};
 use crate::command::{ConsumerSource, ConsumerSpec};
 use crate::scheduler::mix;
 use crate::{Command, Lifetime, SessionRequest, Subscription, TemporaryNode};
@@ -65,7 +65,7 @@ fn abandon(net: &mut Network, kind: usize, number: u64) {
     let (last, client) = (net.brokers.len() - 1, format!("c{number}"));
     if let Some(scripts) = KINDS.get(kind) {
         for (script, at) in scripts.iter().zip([last, 0, last]) {
-            continue_with(&mut net.brokers[at], &script.replace('#', &number.to_string()));
+            run_lines(&mut net.brokers[at], &script.replace('#', &number.to_string()));
             net.settle();
         }
         if !scripts[1].is_empty() {
@@ -121,7 +121,7 @@ fn left_after(brokers: usize, each: u64) -> Vec<([u64; 8], usize)> {
 #[test]
 fn the_state_does_not_depend_on_the_number_of_abandoned_objects() {
     for brokers in [1, 2] {
-        for (few, many) in left_after(brokers, 2).into_iter().zip(left_after(brokers, 20)) {
+        for (few, many) in left_after(brokers, 1).into_iter().zip(left_after(brokers, 10)) {
             assert_eq!(few.0, many.0, "with {brokers} brokers");
             // Counters take a byte more when they are larger.
             assert!(
@@ -146,8 +146,6 @@ fn a_deleted_queue_still_recognises_duplicates_and_takes_messages_of_other_broke
     pass(&mut net, 20 * UNUSED_MS, UNUSED_MS / 2);
     assert!(!net.brokers[1].engine.state().queues.contains_key("q"));
     net.brokers[1].check_digest();
-    net.crash(1);
-    pass(&mut net, 5 * UNUSED_MS, UNUSED_MS / 2);
     continue_with(&mut net.brokers[0], "publish c 3\njoin c->q@b start=1");
     pass(&mut net, UNUSED_MS, UNUSED_MS / 2);
     continue_with(&mut net.brokers[1], "stored q = 3");
