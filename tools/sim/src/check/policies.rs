@@ -78,6 +78,11 @@ fn check<S: Inherits>(ledger: &Ledger, name: &str, settings: &S) -> Result<(), V
         _ if name.starts_with("DLQ") => &[true],
         _ => &[false],
     };
+    let honours_capacity = match settings.inheritance() {
+        Some(inheritance) if inheritance.own.contains("honour_capacity") => values.get("honour_capacity"),
+        _ => policies.iter().find_map(|it| it.get("honour_capacity")).or(defaults.get("honour_capacity")),
+    };
+    let evicts = honours_capacity.is_some_and(|it| *it == false);
     for setting in SETTINGS.into_iter().filter(|setting| S::is_inheritable(setting)) {
         let value = values.get(setting).filter(|value| !value.is_null());
         let default = defaults.get(setting).filter(|value| !value.is_null());
@@ -86,7 +91,8 @@ fn check<S: Inherits>(ledger: &Ledger, name: &str, settings: &S) -> Result<(), V
             Some(inheritance) => inheritance.own.contains(setting),
             None => value != default,
         };
-        let discards = ["ttl", "honour_capacity", "dead_letter_queue"].contains(&setting);
+        let discards = ["ttl", "honour_capacity", "dead_letter_queue"].contains(&setting)
+            || (setting == "capacity" && evicts);
         let expected = |is_protected: &bool| {
             let of_policy = policies.iter().find_map(|values| values.get(setting));
             let inherited = if *is_protected && discards { default } else { of_policy.or(default) }?;
