@@ -52,6 +52,19 @@ def test_sync_discards_messages_only_with_a_flag(make_broker):
     assert broker.cli("config", "diff").stdout.strip() == SAME
 
 
+def test_sync_keeps_subscriptions_and_unforwarded_events_without_the_flag(make_broker):
+    broker = make_broker(FILE)
+    broker.channels("empty")
+    broker.object("empty", "o")
+    assert broker.cli("join", "pause", "j").returncode == 0
+    broker.connect().sender("c").send("waits", durable=True)
+    broker.configure(FILE.partition("[[join]]")[0])
+    for query in ("&dry_run=true", ""):
+        outcome = broker.api.must("POST", "config", "reload", query=f"?sync=true{query}")
+        assert (names(outcome["refused"]), outcome["deleted"]) == (["empty", "empty::o", "j"], [])
+    assert broker.show_join("j")["lag_events"] == 1
+
+
 @pytest.mark.compatibility("0.3")
 def test_with_refuse_the_file_wins_but_evicts_nothing_and_resumes_no_join(make_broker):
     config = FILE + '[[queue]]\nname = "ring"\ncapacity = 1\nhonour_capacity = false\n[[queue]]\nname = "gone"\n'
@@ -122,6 +135,18 @@ def test_a_changed_file_applies_once_all_members_have_started_with_it(make_broke
     c.hand_over(other)
     assert other.show("queues", "jobs")["capacity"] == 6
     proves("MEM-15")
+
+
+def test_members_with_only_listeners_delete_nothing_when_the_founder_leaves(make_broker):
+    founder = make_broker(FILE)
+    c = Cluster(lambda words: make_broker("", words), [founder])
+    other = c.members[1]
+    c.hand_over(other)
+    other.api.must("DELETE", "members", c.shown(founder)["member"])
+    eventually(lambda: len(other.api.must("GET", "members")["items"]), 2)
+    eventually(lambda: "MEMBER_FILE_DIFFERS" in str(other.api.must("GET", "overview")["alarms"]), True, FAILOVER_S)
+    c.hand_over(c.members[2])
+    assert other.show_join("j")["source"] == "c"
 
 
 def test_a_founder_confirms_nothing_until_enough_members_vote(make_broker):

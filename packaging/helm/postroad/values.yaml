@@ -22,6 +22,8 @@ cluster:
   site: ""
   # Members of another site, as HOST:PORT. With these, this release joins that cluster, and never founds one.
   join: []
+  # [cluster] min_voters with three or more replicas. 0 leaves the key out, as release 0.4 requires.
+  minVoters: 2
   # Further keys of the table [cluster].
   config: ""
 

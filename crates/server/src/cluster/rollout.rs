@@ -53,15 +53,27 @@ impl Fingerprint {
         let written = config.definitions.iter().map(|defined| &defined.written);
         let definitions: BTreeMap<_, _> = written.map(|it| (it.noun.named(&it.name), &it.settings)).collect();
         let broker = super::common::shared(config, "");
-        let settings =
-            json!([broker, config.dead_letters, config.cluster.replication, config.cluster.on_standby_loss]);
+        let cluster = json!([config.cluster.replication, config.cluster.on_standby_loss]);
+        let settings = json!([broker, config.broker.defaults, config.dead_letters, cluster]);
         let digest = |text: String| STANDARD.encode(digest::digest(&digest::SHA256, text.as_bytes()));
         let parts = [
-            ("definitions", digest(json!([definitions, config.broker.defaults]).to_string())),
+            (
+                "definitions",
+                if definitions.is_empty() { String::new() } else { digest(json!(definitions).to_string()) },
+            ),
             ("settings", digest(settings.to_string())),
             ("users or secrets", if has_secrets { slow_digest(&logins, salt) } else { String::new() }),
         ];
         Ok(Self(parts.map(|(part, digest)| (part.to_owned(), digest)).into()))
+    }
+
+    /// Whether this file applies without a reload. One without any of the applied definitions or users does not: a member that joined
+    /// needs only its listeners.
+    fn supersedes(&self, applied: &Self) -> bool {
+        let is_emptied = |(part, digest): (&String, &String)| {
+            digest.is_empty() && applied.0.get(part).is_some_and(|it| !it.is_empty())
+        };
+        self != applied && !self.0.iter().any(is_emptied)
     }
 
     /// The parts in which this file differs from another one.
@@ -89,6 +101,8 @@ fn slow_digest(text: &str, salt: BrokerId) -> String {
 /// The file that the cluster applied last. It is empty after a leader before 0.5 has changed the shared state.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct AppliedFile {
+    /// False in that case only.
+    pub(super) is_known: bool,
     pub(super) fingerprint: Fingerprint,
     /// The members' processes at that time.
     pub(super) overruled: Vec<Process>,
@@ -121,7 +135,7 @@ impl Transport {
         let may_agree =
             |member| self.latest_info(member).is_none() || self.proposal_of(member).as_ref() == Some(own);
         self.uptime() < APPLY_WITHIN
-            && *own != self.common().file.fingerprint
+            && own.supersedes(&self.common().file.fingerprint)
             && self.addresses().into_keys().all(may_agree)
     }
 
@@ -130,17 +144,28 @@ impl Transport {
         let own = &self.info().file;
         let agrees = |member| self.reaches(member) && self.proposal_of(member).as_ref() == Some(own);
         let members = self.addresses();
-        *own != self.common().file.fingerprint && !members.is_empty() && members.into_keys().all(agrees)
+        own.supersedes(&self.common().file.fingerprint)
+            && !members.is_empty()
+            && members.into_keys().all(agrees)
     }
 }
 
 impl MemberGate {
     /// Waits until all members have started with the same changed file, and returns its fingerprint.
     pub(crate) async fn agreed_file(&self) -> &Fingerprint {
-        while !self.transport().has_agreed_file() {
+        let transport = self.transport();
+        loop {
+            if transport.has_agreed_file() {
+                if transport.common().file.is_known {
+                    return &transport.info().file;
+                }
+                // An upgrade alone changes nothing. The members' file is the one with which later ones are compared.
+                if let Err(why) = self.note_applied(transport.info().file.clone(), &Reload::default()).await {
+                    tracing::debug!(why, "the members' file will be recorded later");
+                }
+            }
             tokio::time::sleep(INTERVAL).await;
         }
-        &self.transport().info().file
     }
 
     /// Records that the leader has applied a file, unless it has to try again because the cluster could store nothing.
@@ -155,7 +180,8 @@ impl MemberGate {
             return Ok(());
         }
         let infos = transport.addresses().into_keys().filter_map(|member| transport.latest_info(member));
-        let applied = AppliedFile { fingerprint, overruled: infos.map(|info| info.process).collect() };
+        let applied =
+            AppliedFile { is_known: true, fingerprint, overruled: infos.map(|info| info.process).collect() };
         let amended = self.amend(Amendment::File(applied)).await;
         amended.ok_or_else(|| "the members have not confirmed the new file: reload again".to_owned())
     }

@@ -41,6 +41,8 @@ struct Application<'c, F> {
     engine: F,
     /// The operator has confirmed that stored messages may be discarded.
     may_discard: bool,
+    /// A join that has left the file stays while it has events to forward.
+    keeps_busy_joins: bool,
     outcome: Reload,
 }
 
@@ -52,8 +54,9 @@ async fn apply<E>(
     engine: impl AsyncFnMut(Request) -> Result<Reply, E>,
 ) -> Result<Reload, E> {
     let config = &*super::sync::overruling(config, flags);
+    let (may_discard, keeps_busy_joins) = (flags.discard, flags.sync && !flags.discard);
     let mut application =
-        Application { config, settings, engine, may_discard: flags.discard, outcome: Reload::default() };
+        Application { config, settings, engine, may_discard, keeps_busy_joins, outcome: Reload::default() };
     if !config.is_bare() {
         application.run().await?;
     }
@@ -97,6 +100,12 @@ impl<E, F: AsyncFnMut(Request) -> Result<Reply, E>> Application<'_, F> {
         self.ask(ask::set_users(people(config)), None).await?;
         let gone = known.into_iter().filter(|key| !file.definitions.contains_key(key));
         for (noun, name) in gone.filter(|(noun, _)| has_policies || *noun != Noun::Policy) {
+            if noun == Noun::Join && self.keeps_busy_joins {
+                let join = self.try_ask(ask::show_join(name.clone())).await?;
+                if matches!(join, Ok(Some(join)) if join.lag_events > 0) {
+                    continue;
+                }
+            }
             self.unconfigure(Thing { noun, name }).await?;
         }
         self.ask(ask::applying(false), None).await?;

@@ -50,9 +50,15 @@ async fn check_empty(handle: &AdminHandle, Thing { noun, name }: &Thing) -> Resu
     let lost = match noun {
         Noun::Queue | Noun::Channel => {
             let store = handle.ask(ask::show_store(kind_of(*noun), name.clone())).await?;
-            Some(store.depth + store.scheduled)
-                .filter(|count| *count > 0)
-                .map(|count| format!("its {count} messages"))
+            let count = store.depth + store.scheduled;
+            if count > 0 {
+                Some(format!("its {count} messages"))
+            } else if *noun == Noun::Channel {
+                let subscriptions = handle.ask(ask::list_objects(Some(name.clone()))).await?.len();
+                (subscriptions > 0).then(|| format!("its {subscriptions} subscriptions"))
+            } else {
+                None
+            }
         }
         Noun::Join => {
             let lag = handle.ask(ask::show_join(name.clone())).await?.lag_events;
@@ -127,6 +133,8 @@ pub(super) async fn plan(
     discard: bool,
     plan: &mut Reload,
 ) -> Result<(), AdminError> {
+    // A join that has left the file may have events to forward.
+    plan.deleted.retain(|thing| thing.noun != Noun::Join);
     surplus.retain(|thing| !plan.deleted.contains(thing));
     for thing in surplus {
         let result = if discard { Ok(()) } else { check_empty(handle, &thing).await };
