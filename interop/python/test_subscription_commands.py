@@ -50,6 +50,11 @@ def test_each_row_is_shown_browsed_purged_and_deleted_under_its_name(subscribed)
     assert subscribed.api.must("GET", "subscriptions")["items"] == []
 
 
+def test_a_backlog_is_not_deleted_by_its_name_alone(subscribed):
+    assert "--owner" in subscribed.cli("subscription", "delete", "object").stderr
+    assert "object" in [row["name"] for row in rows(subscribed)]
+
+
 def test_explain_names_each_receiver(subscribed):
     explanation = run(subscribed, "explain", "topic://news/eu")
     for receiver in ("archive", "object", "desk", "night%2Fshift", "van"):

@@ -97,7 +97,7 @@ fn slashed(text: &str, purpose: Purpose) -> Result<String, String> {
             "between slashes the wildcards are + and #: write '{}'",
             text.replace('*', ONE).replace('>', ANY)
         ))
-    } else if levels.clone().any(|level| level.len() > 1 && level.contains(['+', '#', '*', '>'])) {
+    } else if levels.clone().any(|level| level.len() > 1 && level.contains(['+', '#', '*'])) {
         Err("a wildcard must be a whole level, as in 'news/+/eu' or 'order.*.eu'".to_owned())
     } else if purpose != Purpose::Subscription
         && levels.by_ref().any(|it| it == ANY)
@@ -137,7 +137,8 @@ fn branch(filter: &str) -> Result<String, String> {
     if !has_wildcards(filter) {
         Ok(filter.to_owned())
     } else if filter == ANY || dotted == Some(">") {
-        Ok(BASE_TOPIC.to_owned())
+        // That entry also covers the topics which begin with $, and `#` does not.
+        Err(format!("write '{BASE_TOPIC}' for all topics"))
     } else if let Some(stem) = dotted.and_then(|it| it.strip_suffix(".>")).filter(is_plain) {
         Ok(format!("{stem}.>"))
     } else if let Some(stem) = filter.strip_suffix("/#").filter(is_plain).map(shorten) {
@@ -266,7 +267,7 @@ mod tests {
             (Topics, "A.B", "A.B"),
             (Queues, "A.#", "A.>"),
             (Queues, "C++", "C++"),
-            (Permission, "#", BASE_TOPIC),
+            (Subscription, "a>b", "a>b"),
             (Permission, "PRICE.#", "PRICE.>"),
             (Permission, "", ""),
             (Mqtt, "a/+/#", "a/+/#"),
@@ -286,6 +287,7 @@ mod tests {
             (Topics, "a/#/b", "only as the last level"),
             (Queues, "a/+", "between dots"),
             (Permission, "news/#", "'news'"),
+            (Permission, "#", BASE_TOPIC),
             (Permission, "a.*.b", "whole branch"),
             (Mqtt, "a.*.>", "'a/+/#'"),
         ] {

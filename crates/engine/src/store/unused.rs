@@ -182,7 +182,7 @@ fn look_at(state: &mut State, key: StoreKey) -> Option<bool> {
     let is_one_of_few = !store.is_queue() && state.channels.len() <= FEW_CHANNELS;
     let may_retire = store.is_queue() && state.retired_origins.bytes() < state.retired_origins_limit();
     let keeps_origins = !store.origins.is_empty() && !may_retire;
-    if time == 0 || is_one_of_few || keeps_origins || !is_quiet(&store, now.wall) {
+    if time == 0 || is_one_of_few || keeps_origins || store.taken() > 0 || !is_unattended(&store, now.wall) {
         state.unused.quiet.remove(&key);
         return Some(false);
     }
@@ -193,10 +193,9 @@ fn look_at(state: &mut State, key: StoreKey) -> Option<bool> {
     Some(now.mono - seen.0 >= time && !state.prepared.sends_to(&store))
 }
 
-/// Whether a store has no message and no client, and remembers no message-id.
-fn is_quiet(store: &Store, now: u64) -> bool {
-    store.taken() == 0
-        && store.consumers.is_empty()
+/// Whether a store has no client, and remembers no message-id.
+pub(crate) fn is_unattended(store: &Store, now: u64) -> bool {
+    store.consumers.is_empty()
         && store.producers.is_empty()
         && !store.is_transmission()
         && store.queue().is_none_or(|queue| queue.routes.is_empty())

@@ -109,6 +109,9 @@ impl<'a> Retry<'a> {
         let is_same = |body| body == event.body || (bare(body).is_some() && bare(body) == bare(event.body));
         let on_disk = match store.log.get(id) {
             Some(entry) if is_same(entry.event().body) && !state.is_expired(key, id) => entry.on_disk(),
+            Some(entry) if is_same(entry.event().body) => {
+                return Err(self.refusal("another subscriber still holds the expired event, so retry later"));
+            }
             None if is_full(store) => return Err(self.refusal("its channel is full just now")),
             None if may_restore && !state.readers_behind(key, id).any(would_get_it) => {
                 let on_disk = store.keeps_on_disk(event.durable) && state.bodies.on_disk(event.body);

@@ -44,9 +44,19 @@ fn channels_of_topics_that_were_used_once_are_deleted() {
     });
     continue_with(&mut broker, &orders.collect::<Vec<_>>().join("\n"));
     let channels = &broker.engine.state().channels;
-    assert!(channels.len() < 40, "{} channels are left", channels.len());
+    assert!(channels.len() < 300, "{} channels are left", channels.len());
     assert!(channels.contains_key("defined") && channels.contains_key("durable"));
     proves("TT-9");
+}
+
+#[test]
+fn an_idle_channel_stays_while_there_is_memory() {
+    let auto_create_channels = vec!["#".into()];
+    let mut broker =
+        Broker::with(BrokerSettings { auto_create_channels, client_memory: 4 << 20, ..Broker::settings() });
+    let topics = (0..140).map(|number| format!("consume S topic://order/{number}\nclose S"));
+    continue_with(&mut broker, &topics.collect::<Vec<_>>().join("\n"));
+    assert!(broker.engine.state().channels.contains_key("order/0"));
 }
 
 #[test]
@@ -57,6 +67,7 @@ fn a_defined_channel_takes_the_publications_of_linked_brokers() {
         (Compatibility::V0_4, "channel t", "channel t", ""),
         (Compatibility::V0_5, "channel t", "channel t can_send=true", ""),
         (Compatibility::V0_5, "channel t; join t->t@b", "channel t", "1"),
+        (Compatibility::V0_5, "channel t; join t->queue://audit@b", "queue audit; channel t", "1"),
         (Compatibility::V0_5, "channel t; join t->t@b filter=\"color = 'R'\"", "channel t", ""),
     ] {
         let mut net = linked(&[(0, 1)]);

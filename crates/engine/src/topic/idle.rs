@@ -1,18 +1,18 @@
-//! Deletes the auto-created channels of topics that nobody uses, when they take too much of `client_memory` (TT-9).
+//! Deletes the auto-created channels of topics that nobody uses, when `client_memory` runs short (TT-9).
 //! An application with a topic for each order would otherwise exhaust it, long before `delete_after` has passed.
 
 use crate::broker::Broker;
 use crate::scheduler::Task;
 use crate::storage::Storage;
 use crate::store::Store;
-use crate::store::unused::named_stores;
+use crate::store::unused::{is_unattended, named_stores};
 use postroad_model::definition::{AuthoritySettings, Plain};
 use postroad_record::MadeBy;
 use std::collections::BTreeSet;
 use std::ops::Bound;
 use std::sync::Arc;
 
-/// One idle channel may stay for so many bytes of `client_memory`. Together they take about an eighth of it.
+/// A pass follows the last one after one new channel for so many bytes of `client_memory`.
 const MEMORY_PER_CHANNEL: u64 = 32 << 10;
 /// Channels that one task examines.
 const AT_ONCE: usize = 256;
@@ -26,13 +26,16 @@ pub(crate) struct Passes {
     after: Option<Arc<str>>,
 }
 
-/// Starts a pass if the channels have grown by the allowed number since the last one.
+/// Starts a pass if the channels have grown since the last one, and clients will soon be refused. Until then they all stay: without
+/// its channel, an address that names no kind would mean a queue (ADR-6).
 pub(crate) fn watch(storage: &mut Storage) {
     let state = &mut storage.state;
     let (count, passes) = (state.channels.len(), &mut state.topics.idle);
     passes.left = passes.left.min(count);
     let new = (count - passes.left).min(state.stores.of_first_use());
-    if new as u64 > state.settings.client_memory / MEMORY_PER_CHANNEL {
+    if new as u64 > state.settings.client_memory / MEMORY_PER_CHANNEL
+        && state.remembered() > state.first_use_limit() / 4 * 3
+    {
         storage.work.schedule(Task::DeleteIdleTopics);
     }
 }
@@ -65,13 +68,10 @@ pub(crate) fn delete_some(broker: &mut Broker) -> bool {
     passes.after.is_some()
 }
 
-/// Whether a channel is auto-created, has no client, join or subscription, and remembers no message id.
+/// Whether a channel is auto-created, has no client, join or subscription, and remembers no message id or origin.
 fn is_idle(store: &Store, now: u64) -> bool {
     store.made_by == MadeBy::FirstUse
         && store.owner.is_none()
-        && store.consumers.is_empty()
-        && store.producers.is_empty()
-        && store.archives_out.is_empty()
-        && store.expect_channel().readers.all.is_empty()
-        && store.message_ids.durable(now, store.publisher_dedupe_window()).next().is_none()
+        && store.origins.is_empty()
+        && is_unattended(store, now)
 }

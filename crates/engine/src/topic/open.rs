@@ -8,6 +8,7 @@ use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
 use crate::topic::abroad;
+use postroad_model::address::Kind;
 use postroad_model::compatibility::Behaviour;
 use postroad_network::{Key, Wanted};
 use postroad_record::MadeBy;
@@ -42,7 +43,8 @@ fn is_routed_here(state: &State, channel: &Store) -> bool {
     let mut joins =
         channel.joins_out.iter().chain(&channel.archives_out).filter_map(|it| state.joins.get(it));
     switches::is_switched_on(state, channel)
-        || joins.any(|join| state.destination_away(&join.settings).is_some())
+        || joins
+            .any(|join| state.destination_away(&join.settings).is_some_and(|to| to.kind != Some(Kind::Queue)))
 }
 
 /// The entry that tells neighbours that a channel is routed here, if its interest does not.

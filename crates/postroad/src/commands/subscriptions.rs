@@ -147,6 +147,16 @@ impl Choice {
         self.find(api)?.as_ref().map(path_of).ok_or_else(|| self.not_found())
     }
 
+    /// Refuses to delete a client's backlog by its name alone: a script may mean a definition that it has deleted already.
+    fn check_deletion(&self, api: &Api, force: bool) -> Outcome {
+        let found = self.find(api)?.filter(|view| !is_definition(view) && view.backlog > 0);
+        let Some(view) = found.filter(|_| !force && self.owner.is_none() && self.topic.is_none()) else {
+            return Ok(());
+        };
+        let what = format!("subscription '{}' has {} waiting messages", cell(&view.name), view.backlog);
+        Err(Failure::failed(what).with_advice(format!("confirm with --owner '{}'", cell(&view.owner))))
+    }
+
     /// The path of its state, unless it is a definition. The broker reports a name that nothing has.
     fn undefined(&self, api: &Api) -> Outcome<Option<Path>> {
         match self.find(api)? {
@@ -173,6 +183,7 @@ impl SubscriptionCommand {
             Verb::Browse { choice, which } => which.run(&api, choice.state(&api)?.word("events")),
             Verb::Purge { choice, which } => which.run(&api, &choice.state(&api)?.word("purge")),
             Verb::Delete { choice, force } => {
+                choice.check_deletion(&api, force)?;
                 let path = choice.undefined(&api)?.map(|path| path.flag("force", force));
                 let answer = api.delete(&path.unwrap_or_else(|| SUBSCRIPTION.path(&choice.name)))?;
                 SUBSCRIPTION.done(&api, &answer, &Members::new(), "deleted")
