@@ -1,20 +1,127 @@
-//! The events of a store whose expiry stands for a duration, and the steps of the system clock since they arrived.
+//! The corrections of stored times after steps of the system clock.
 //!
-//! Events that arrive between two steps form one run, so the memory does not depend on the backlog. An event with an absolute expiry
-//! ends a run. Events outside of all runs follow the system clock, as do those from before the start.
+//! [`Durations`] knows exactly which steps each event of a store has seen, in memory only. For every other event, [`ClockSteps`]
+//! gives a bound from the arrival time alone. That bound only moves a deadline to a later time, so it needs no knowledge of the
+//! event, and one small value for the whole broker is enough to survive a restart.
 
 use postroad_model::id::{EventId, WallMs};
 use std::collections::VecDeque;
+use std::fmt;
+use std::sync::Arc;
 
+/// The clocks must drift apart by so many milliseconds at once to count as a step.
+pub const STEP_MS: u64 = 1_000;
 /// The most runs of one store. Only a backlog in which both kinds of expiry alternate has many.
 const MOST_RUNS: usize = 4_096;
+/// The most periods between steps. Older ones are merged.
+const MOST_PERIODS: usize = 32;
 
+/// What a stored deadline stands for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Basis {
+    /// It moves with each step of the clock.
+    Duration,
+    /// It never moves.
+    Absolute,
+    /// It moves by [`ClockSteps::shift`].
+    Unknown,
+}
+
+/// Moves a deadline by so many milliseconds. 0 means never, and stays.
+#[inline]
+#[must_use]
+pub fn shifted(deadline: WallMs, by: i64) -> WallMs {
+    if deadline == 0 { 0 } else { deadline.saturating_add_signed(by).max(1) }
+}
+
+/// The times that the clock showed between two steps.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Period {
+    first: WallMs,
+    last: WallMs,
+    /// The sum of the clock's steps since, in milliseconds.
+    shift: i64,
+}
+
+/// The steps of the system clock that stored messages may have seen.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ClockSteps {
+    periods: Vec<Period>,
+    /// The time after the latest step.
+    since: WallMs,
+}
+
+impl ClockSteps {
+    /// The clock has stepped from one time to another.
+    pub fn note(&mut self, from: WallMs, to: WallMs) {
+        let first = std::mem::replace(&mut self.since, to);
+        self.periods.push(Period { first, last: from, shift: 0 });
+        for period in &mut self.periods {
+            period.shift = period.shift.saturating_add(to.wrapping_sub(from).cast_signed());
+        }
+        if self.periods.len() > MOST_PERIODS {
+            let oldest = self.periods.remove(0);
+            let next = &mut self.periods[0];
+            next.first = next.first.min(oldest.first);
+            next.last = next.last.max(oldest.last);
+            next.shift = next.shift.max(oldest.shift);
+        }
+    }
+
+    /// The most that the clock can have stepped forward since it showed this time. It may have shown the time more than once.
+    #[inline]
+    #[must_use]
+    pub fn shift(&self, stamp: WallMs) -> i64 {
+        let showed = |period: &&Period| {
+            (period.first.saturating_sub(STEP_MS)..period.last.saturating_add(STEP_MS)).contains(&stamp)
+        };
+        self.periods.iter().filter(showed).fold(0, |most, period| most.max(period.shift))
+    }
+
+    /// Whether there was no step.
+    #[must_use]
+    pub const fn is_empty(&self) -> bool {
+        self.periods.is_empty()
+    }
+
+    /// Reads the text that `Display` writes.
+    #[must_use]
+    pub fn parse(text: &str) -> Option<Self> {
+        let period = |word: &str| {
+            let (first, rest) = word.split_once(':')?;
+            let (last, shift) = rest.split_once(':')?;
+            Some(Period { first: first.parse().ok()?, last: last.parse().ok()?, shift: shift.parse().ok()? })
+        };
+        let mut words = text.split(' ');
+        let since = words.next()?.parse().ok()?;
+        Some(Self { since, periods: words.map(period).collect::<Option<_>>()? })
+    }
+}
+
+impl fmt::Display for ClockSteps {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}", self.since)?;
+        self.periods.iter().try_for_each(|Period { first, last, shift }| write!(f, " {first}:{last}:{shift}"))
+    }
+}
+
+/// Events with the same kind of expiry that arrived between two steps. The memory does not depend on their number.
 #[derive(Clone, Copy, Debug)]
 struct Run {
     first: EventId,
     last: EventId,
     /// The sum of the clock's steps since, in milliseconds.
     shift: i64,
+    basis: Basis,
+}
+
+/// The milliseconds by which the stored times of an event must move.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Shifts {
+    /// For its arrival.
+    pub arrived: i64,
+    /// For its own expiry.
+    pub expires: i64,
 }
 
 /// The runs of one store, in ascending order.
@@ -23,58 +130,73 @@ pub struct Durations {
     runs: VecDeque<Run>,
     /// The next event continues the last run.
     is_open: bool,
-    /// Some run may have a shift.
-    is_shifted: bool,
+    /// Present while events from before a step may be stored.
+    steps: Option<Arc<ClockSteps>>,
+    /// Those events have ids below this one.
+    stepped_below: EventId,
 }
 
 impl Durations {
-    /// Notes the newest event, which expires after a duration. `oldest` is the store's first event.
+    /// Notes an event that leaves by time, and what its own expiry stands for. `oldest` is the store's first event.
     #[inline]
-    pub fn note_duration(&mut self, event: EventId, oldest: impl FnOnce() -> EventId) {
+    pub fn note(&mut self, event: EventId, basis: Basis, oldest: impl FnOnce() -> EventId) {
         match self.runs.back_mut() {
-            Some(run) if event <= run.last => {}
-            Some(run) if self.is_open || (run.shift == 0 && run.last + 1 == event) => {
-                run.last = event;
-                self.is_open = true;
-            }
+            Some(run) if event <= run.last => self.note_earlier(event, basis),
+            _ if basis == Basis::Unknown => self.is_open = false,
+            Some(run) if self.is_open && run.basis == basis => run.last = event,
             _ => {
                 let oldest = oldest();
                 while self.runs.pop_front_if(|run| run.last < oldest).is_some() {}
-                self.is_shifted &= !self.runs.is_empty();
                 self.is_open = self.runs.len() < MOST_RUNS;
-                self.runs.extend(self.is_open.then_some(Run { first: event, last: event, shift: 0 }));
+                self.runs.extend(self.is_open.then_some(Run { first: event, last: event, shift: 0, basis }));
             }
         }
     }
 
-    /// Notes that the newest event expires at an absolute time.
-    #[inline]
-    pub const fn note_absolute(&mut self) {
-        self.is_open = false;
+    /// An event has returned between older ones. A run that does not describe it is given up.
+    #[cold]
+    fn note_earlier(&mut self, event: EventId, basis: Basis) {
+        let at = self.runs.partition_point(|run| run.last < event);
+        if self.runs.get(at).is_some_and(|run| run.first <= event && (run.shift != 0 || run.basis != basis)) {
+            self.runs.remove(at);
+            self.is_open = false;
+        }
     }
 
-    /// The system clock has stepped by so many milliseconds.
-    pub fn follow_clock(&mut self, by: i64) {
+    /// The system clock has stepped by so many milliseconds, or by 0 at a start. `next` is the store's next id.
+    pub fn follow_clock(&mut self, by: i64, steps: &Arc<ClockSteps>, next: EventId) {
         self.runs.iter_mut().for_each(|run| run.shift = run.shift.saturating_add(by));
         self.is_open = false;
-        self.is_shifted = self.runs.iter().any(|run| run.shift != 0);
+        self.steps = Some(Arc::clone(steps));
+        self.stepped_below = next;
     }
 
-    /// The time by the present clock at which an event expires, given the time that was computed at its arrival.
+    /// Whether an event may be from before the latest step.
+    #[must_use]
+    pub const fn predates_step(&self, event: EventId) -> bool {
+        event < self.stepped_below
+    }
+
+    /// No event from before a step is left.
+    pub fn forget_steps(&mut self) {
+        self.runs.retain(|run| run.first >= self.stepped_below);
+        self.steps = None;
+        self.stepped_below = 0;
+    }
+
+    /// The corrections for an event with this stored arrival time.
     #[inline]
     #[must_use]
-    pub fn corrected(&self, event: EventId, leaves: WallMs) -> WallMs {
-        if !self.is_shifted {
-            return leaves;
-        }
-        let run = self.runs.get(self.runs.partition_point(|run| run.last < event));
-        run.filter(|run| run.first <= event)
-            .map_or(leaves, |run| leaves.saturating_add_signed(run.shift).max(1))
+    pub fn shifts(&self, event: EventId, arrived: WallMs) -> Shifts {
+        self.steps.as_ref().map_or_else(Shifts::default, |steps| self.search(steps, event, arrived))
     }
 
-    /// Whether no event was noted.
-    #[must_use]
-    pub fn is_empty(&self) -> bool {
-        self.runs.is_empty()
+    #[cold]
+    fn search(&self, steps: &ClockSteps, event: EventId, arrived: WallMs) -> Shifts {
+        let run = self.runs.get(self.runs.partition_point(|run| run.last < event));
+        let run = run.filter(|run| run.first <= event);
+        let shift = run.map_or_else(|| steps.shift(arrived), |run| run.shift);
+        let is_absolute = run.is_some_and(|run| run.basis == Basis::Absolute);
+        Shifts { arrived: shift, expires: if is_absolute { 0 } else { shift } }
     }
 }

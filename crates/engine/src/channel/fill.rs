@@ -108,7 +108,7 @@ impl Storage {
         // An earlier reader may have evicted the event.
         let Some(entry) = self.state.stores[reader.store].log.get(id) else { return };
         let (object, durable) = (object.key, object.settings.persistent && entry.on_disk());
-        let (mut event, after) = (entry.event().clone(), entry.after());
+        let (mut event, after) = (self.state.stores[reader.store].corrected(entry.event()), entry.after());
         if reader.is_session() {
             // Its numbers are dense, because packet ids are made of them.
             event.id = self.state.store(queue).map_or(id, |queue| queue.next_id);
@@ -124,9 +124,11 @@ impl Storage {
         let object = &self.state.objects[&reader.who.object().expect("the reader is a named object's")];
         let (object, durable) = (object.key, object.settings.persistent && last.on_disk());
         let first = reader.is_session().then(|| self.state.stores[queue].next_id);
+        let source = reader.store;
         for (at, entry) in (0..).zip(run) {
             let id = first.map_or(entry.event().id, |first| first + at);
-            self.store_copy(queue, StoredEvent { id, ..entry.event().clone() }, entry.after(), durable);
+            let event = StoredEvent { id, ..self.state.stores[source].corrected(entry.event()) };
+            self.store_copy(queue, event, entry.after(), durable);
         }
         self.work.schedule(Task::Dispatch(queue));
         self.record(Record::ObjectMoved { object, low: last.event().id + 1, done: Vec::new() }, durable);

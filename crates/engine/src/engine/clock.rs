@@ -1,15 +1,25 @@
 //! The engine's two clocks. Absolute times follow the system clock, and durations follow the monotonic clock.
 //!
 //! Records hold every deadline as a time of the system clock, because no other clock outlives a restart. When that clock steps, the
-//! deadlines that stand for durations move with it. For messages this happens in memory only, so replay and followers see no step.
+//! deadlines that stand for durations move with it. The records of messages are not rewritten: their times are corrected when they
+//! are read. The steps are recorded, and take effect after replay, so replay and followers do not depend on a clock.
 
+use crate::engine::Engine;
 use crate::manage::deleted;
 use crate::scheduler::{Now, Task};
+use crate::state::State;
 use crate::storage::Storage;
-use postroad_model::id::StoreKey;
+use crate::store::Store;
+use postroad_amqp_codec::message::PropertiesRef;
+use postroad_model::id::{BodyId, StoreKey, WallMs};
+use postroad_record::{Record, StoredEvent};
+use postroad_store::durations::{Basis, ClockSteps, STEP_MS, shifted};
+use std::sync::Arc;
 
-/// The clocks must drift apart by so many milliseconds at once to count as a step.
-const STEP_MS: u64 = 1_000;
+/// The key of the `Said` record that holds the steps. Older releases keep that record, and ignore its noun.
+const RECORDED: (&str, &str) = ("~setting", "clock-steps");
+/// Milliseconds between the checks whether the steps are still needed.
+const REVIEW_MS: u64 = 60_000;
 
 impl Storage {
     #[inline]
@@ -18,12 +28,13 @@ impl Storage {
         self.state.now = Now { wall: now.wall, mono: before.mono.max(now.mono) };
         let expected = before.wall.saturating_add(self.state.now.mono - before.mono);
         if std::mem::replace(&mut self.work.knows_time, true) && now.wall.abs_diff(expected) >= STEP_MS {
-            self.follow_step(now.wall.wrapping_sub(expected).cast_signed());
+            self.follow_step(expected);
         }
     }
 
     #[cold]
-    fn follow_step(&mut self, by: i64) {
+    fn follow_step(&mut self, from: WallMs) {
+        let by = self.state.now.wall.wrapping_sub(from).cast_signed();
         tracing::warn!(
             step_ms = by,
             "the system clock has stepped: absolute times follow it, and delays and times to live keep their length"
@@ -31,12 +42,35 @@ impl Storage {
         self.state.sessions.note_step(by);
         self.work.schedule(Task::Sessions);
         deleted::follow_clock(self, by);
-        let stores = self.state.stores.awake();
-        let timed = stores.filter(|store| !store.durations.is_empty() || store.schedule.len() > 0);
+        if !self.work.replaying {
+            Arc::make_mut(&mut self.state.clock_steps).note(from, self.state.now.wall);
+            self.record_steps(self.state.clock_steps.to_string());
+            self.shift_stores(by);
+        }
+    }
+
+    fn record_steps(&mut self, text: String) {
+        self.record(Record::Said { noun: RECORDED.0.to_owned(), name: RECORDED.1.to_owned(), text }, true);
+    }
+
+    /// Applies the steps from before a restart or a failover.
+    pub(crate) fn resume_clock_steps(&mut self) {
+        let Some(text) = self.state.said.get(&(RECORDED.0.to_owned(), RECORDED.1.to_owned())) else { return };
+        if let Some(steps) = ClockSteps::parse(text) {
+            self.state.clock_steps = Arc::new(steps);
+        } else {
+            tracing::warn!(%text, "the recorded steps of the system clock can't be read: stored deadlines apply unchanged");
+        }
+        self.shift_stores(0);
+    }
+
+    fn shift_stores(&mut self, by: i64) {
+        let steps = Arc::clone(&self.state.clock_steps);
+        let timed = self.state.stores.awake().filter(|store| store.has_messages_or_copies());
         for key in timed.map(|store| store.key).collect::<Vec<StoreKey>>() {
             let store = &mut self.state.stores[key];
-            store.schedule.follow_clock(by);
-            store.durations.follow_clock(by);
+            store.schedule.follow_clock(by, &steps);
+            store.durations.follow_clock(by, &steps, store.next_id);
             // Expiry looks too early at the pages whose times have moved forward, and notes the right ones then.
             if by < 0 {
                 store.lifetimes.advance(by.unsigned_abs());
@@ -44,6 +78,7 @@ impl Storage {
             self.work.schedule(Task::Due(key));
             self.work.schedule(Task::Expire(key));
         }
+        self.work.schedule(Task::ClockSteps);
     }
 
     pub(super) fn ring_timers(&mut self) {
@@ -54,5 +89,78 @@ impl Storage {
             self.work.schedule(task);
         }
         self.work.ring(self.state.now.mono);
+    }
+}
+
+impl Engine {
+    /// Forgets the steps of the clock when no message from before them is left.
+    pub(super) fn review_clock_steps(&mut self) -> bool {
+        let Storage { state, work } = &mut self.broker.storage;
+        if state.stores.awake().any(Store::predates_step) || self.transactions.predates(&state.clock_steps) {
+            work.wake_by(state.now.mono.saturating_add(REVIEW_MS), Task::ClockSteps);
+            return false;
+        }
+        let stepped = state.stores.awake().filter(|store| store.durations.predates_step(0));
+        for key in stepped.map(|store| store.key).collect::<Vec<StoreKey>>() {
+            state.stores[key].durations.forget_steps();
+        }
+        state.clock_steps = Arc::default();
+        self.storage().record_steps(String::new());
+        false
+    }
+}
+
+impl Store {
+    /// An event of this store with its times by the present clock. A copy for another store starts from this.
+    #[inline]
+    pub(crate) fn corrected(&self, event: &StoredEvent) -> StoredEvent {
+        let shifts = self.durations.shifts(event.id, event.arrived);
+        let arrived = event.arrived.saturating_add_signed(shifts.arrived);
+        StoredEvent { arrived, expires: shifted(event.expires, shifts.expires), ..event.clone() }
+    }
+
+    /// The own expiry of an event of this store, by the present clock; 0 for never.
+    #[inline]
+    pub(crate) fn expiry_of(&self, event: &StoredEvent) -> WallMs {
+        shifted(event.expires, self.durations.shifts(event.id, event.arrived).expires)
+    }
+
+    fn has_messages_or_copies(&self) -> bool {
+        !self.log.is_empty() || !self.spool.is_empty() || !self.arrivals.is_empty() || self.schedule.len() > 0
+    }
+
+    /// Whether it may hold a message from before the latest step.
+    fn predates_step(&self) -> bool {
+        let stored = self.log.first().map(|entry| entry.event().id);
+        let spooled = self.spool.keys().next().copied();
+        let archived = self.arrivals.iter().map(|arrival| arrival.event.id);
+        self.schedule.predates_step()
+            || stored.into_iter().chain(spooled).chain(archived).any(|id| self.durations.predates_step(id))
+    }
+}
+
+impl State {
+    /// As [`Store::expiry_of`], for an event whose store is not known. The result may be late, and is never early.
+    #[inline]
+    pub(crate) fn latest_expiry_of(&self, event: &StoredEvent) -> WallMs {
+        shifted(event.expires, self.clock_steps.shift(event.arrived))
+    }
+
+    /// What the expiry that was computed for a message stands for.
+    #[inline]
+    pub(crate) fn expiry_basis(&self, body: BodyId, expires: WallMs) -> Basis {
+        if expires == 0 {
+            return Basis::Duration;
+        }
+        let Some(message) = self.bodies.get(body) else { return Basis::Unknown };
+        if !message.has_absolute_expiry() {
+            return Basis::Duration;
+        }
+        // A time to live or a limit of the store may have given an earlier expiry.
+        let bare = message.bytes().get(message.annotations_len() as usize..).unwrap_or_default();
+        match PropertiesRef::parse(bare).map(|properties| properties.absolute_expiry_time()) {
+            Ok(Some(at)) if at.cast_unsigned().abs_diff(expires) < STEP_MS => Basis::Absolute,
+            _ => Basis::Unknown,
+        }
     }
 }

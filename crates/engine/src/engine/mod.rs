@@ -404,6 +404,7 @@ impl Engine {
             Task::Report => Reporter::new(&mut self.broker).run(),
             Task::Trigger(queue) => crate::trigger::run(&mut self.broker, queue),
             Task::Sessions => SessionManager::new(&mut self.broker).run(),
+            Task::ClockSteps => self.review_clock_steps(),
             Task::Retire => retire::go_on_retiring(self),
             Task::ApplyPolicies => crate::manage::policies::apply_some(&mut self.broker),
             Task::Replenish(producer) => {

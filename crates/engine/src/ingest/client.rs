@@ -24,6 +24,7 @@ use postroad_model::refusal::{Code, Refusal};
 use postroad_model::report::ReportOptions;
 use postroad_model::transit::Transit;
 use postroad_record::{Extra, PreparedSend, StoredEvent};
+use postroad_store::durations::{Basis, shifted};
 use std::sync::Arc;
 
 /// A message that its store takes, without its bytes.
@@ -36,8 +37,7 @@ pub(crate) struct Admitted {
     pub(super) facts: Facts,
     /// Its delivery time, if that is still to come.
     pub(super) due: Option<WallMs>,
-    /// That time stands for a duration.
-    is_delay: bool,
+    due_basis: Basis,
     repeat: Option<Box<Repeat>>,
     pub(super) message_id: Option<String>,
     /// The reports that its sender wants.
@@ -113,7 +113,7 @@ impl From<&PreparedSend> for Admitted {
             envelope: transit,
             facts: Facts::of(&send.event),
             due: (send.due > 0).then_some(send.due),
-            is_delay: false,
+            due_basis: Basis::Unknown,
             repeat: send.repeat.clone(),
             message_id,
             report,
@@ -198,7 +198,7 @@ impl Broker {
 
     /// Lets a message in that was admitted: nothing refuses it any more. The earlier step for which its answer must wait.
     pub(crate) fn let_in(&mut self, sender: Sender<'_>, admitted: Admitted, sent: Sent) -> Step {
-        let is_delay = admitted.is_delay;
+        let due_basis = admitted.due_basis;
         let Admitted {
             store, envelope, facts, due, repeat, message_id, report, repeats, topic, retain, ..
         } = admitted;
@@ -263,7 +263,7 @@ impl Broker {
             ))
         };
         if let Some(due) = due {
-            self.storage.take_for_later(key, (due, repeat), is_delay, &facts, extra, sent);
+            self.storage.take_for_later(key, (due, repeat), due_basis, &facts, extra, sent);
             return Step(0);
         }
         self.storage.prove_identity(key);
@@ -410,7 +410,7 @@ impl State {
             envelope,
             facts,
             due,
-            is_delay,
+            due_basis: if is_delay { Basis::Duration } else { Basis::Absolute },
             repeat,
             message_id,
             report,
@@ -420,8 +420,18 @@ impl State {
         })
     }
 
-    /// Brings up to date what time may have changed since a message was admitted.
-    pub(crate) fn admit_again(&self, admitted: &mut Admitted) {
+    /// Brings up to date what time may have changed since a message was admitted, at the time `at`.
+    pub(crate) fn admit_again(&self, admitted: &mut Admitted, body: BodyId, at: WallMs) {
+        let shift = self.clock_steps.shift(at);
+        if shift != 0 {
+            if self.expiry_basis(body, admitted.facts.expires) != Basis::Absolute {
+                admitted.facts.expires = shifted(admitted.facts.expires, shift);
+            }
+            let is_cron = admitted.repeat.as_ref().is_some_and(|repeat| !repeat.cron.is_empty());
+            if admitted.due_basis != Basis::Absolute && !is_cron {
+                admitted.due = admitted.due.map(|due| shifted(due, shift));
+            }
+        }
         let Some(store) = self.store(admitted.store) else { return };
         admitted.repeats = self.repeats(store, admitted.message_id.as_deref());
         admitted.due = admitted.due.filter(|&due| due > self.now.wall || admitted.repeat.is_some());

@@ -26,7 +26,7 @@ pub(crate) struct Facts {
 }
 
 impl Facts {
-    /// The facts of an event that goes on to another store.
+    /// The facts of an event that goes on to another store. One that has waited comes from [`Store::corrected`].
     pub(crate) const fn of(event: &StoredEvent) -> Self {
         Self {
             durable: event.durable,

@@ -171,7 +171,8 @@ impl Broker {
             return Forwarded::Settled;
         }
         let extra = self.storage.state.joined_extra(source, event, origin, hops);
-        let arrival = self.arrive(target, &mut parcel(event, extra));
+        let mut parcel = parcel(&self.storage.state.stores[source], event, extra);
+        let arrival = self.arrive(target, &mut parcel);
         self.forwarded(key, (source, event), target, arrival)
     }
 
@@ -331,7 +332,8 @@ impl Broker {
         let mut extra = self.storage.state.joined_extra(source, event, origin, hops);
         extra.archived = true;
         extra.archive_duplicate = duplicate;
-        let arrival = self.arrive_in_archive(target, &mut parcel(event, extra));
+        let mut parcel = parcel(&self.storage.state.stores[source], event, extra);
+        let arrival = self.arrive_in_archive(target, &mut parcel);
         self.forwarded(key, (source, event), target, arrival)
     }
 }
@@ -507,7 +509,6 @@ fn without_destination(transit: Arc<Transit>, is_addressed: bool) -> Arc<Transit
 }
 
 /// An event on its way to another store, with what it takes along.
-fn parcel(event: &StoredEvent, extra: Extra) -> StoredEvent {
-    let &StoredEvent { id, body, arrived, expires, priority, durable, .. } = event;
-    StoredEvent { id, body, arrived, expires, priority, durable, extra: Some(Arc::new(extra)) }
+fn parcel(source: &Store, event: &StoredEvent, extra: Extra) -> StoredEvent {
+    StoredEvent { extra: Some(Arc::new(extra)), ..source.corrected(event) }
 }

@@ -135,7 +135,7 @@ pub(super) fn resend_one(
     if matches!(to, Resend::Retry)
         && let Some(object) = broker.storage.state.object_of_dead(event)?
     {
-        let expires = life_left(&broker.storage.state, event);
+        let expires = life_left(&broker.storage.state, key, event);
         Retry::new(&mut broker.storage, object).give_back(StoredEvent { expires, ..event.clone() })?;
         broker.take_out(key, &[event.id], Removal::Forwarded);
         return Ok(());
@@ -155,7 +155,7 @@ pub(super) fn resend_one(
             let joined = joined.map(way_so_far).unwrap_or_default();
             let publisher = Extra::publisher_of(event.sender(), None);
             let extra = Extra { transit, publisher, report: event.report_options(), ..joined };
-            let facts = Facts { expires: life_left(&broker.storage.state, event), ..Facts::of(event) };
+            let facts = Facts { expires: life_left(&broker.storage.state, key, event), ..Facts::of(event) };
             (Sent::Held(event.body), address, facts, extra)
         }
     };
@@ -281,11 +281,11 @@ fn place_of_dead(event: &StoredEvent) -> Result<Address, Refusal> {
 
 /// When a dead letter expires if it goes on now: what was left of its life when it died is left again (DLQ-4).
 /// Another message keeps its expiry.
-fn life_left(state: &State, event: &StoredEvent) -> u64 {
+fn life_left(state: &State, key: StoreKey, event: &StoredEvent) -> u64 {
     let dead = event.extra.as_ref().and_then(|extra| extra.dead.as_ref());
     match dead.filter(|dead| dead.expires > dead.time) {
         Some(dead) => state.now.wall.saturating_add(dead.expires - dead.time),
-        None if dead.is_none() => event.expires,
+        None if dead.is_none() => state.stores[key].expiry_of(event),
         None => 0,
     }
 }

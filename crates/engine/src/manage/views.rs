@@ -98,7 +98,7 @@ pub(super) fn event_view(
     EventView {
         id: event.id,
         arrived: event.arrived,
-        expires: event.expires,
+        expires: store.expiry_of(event),
         priority: event.priority,
         durable: event.durable,
         in_delivery: deliveries.under_way,
@@ -169,7 +169,7 @@ pub(super) fn scheduled_view(
         number,
         due: scheduled.due_now(),
         taken: event.arrived,
-        expires: event.expires,
+        expires: scheduled.expires_now(),
         priority: event.priority,
         durable: event.durable,
         size: state.bodies.size(event.body),

@@ -57,7 +57,7 @@ impl<'a> Reporter<'a> {
         let expires = match feedback {
             // The report would expire at once.
             Feedback::Expired => 0,
-            _ if asked.passes_expiry() => event.expires,
+            _ if asked.passes_expiry() => self.broker.storage.state.latest_expiry_of(event),
             _ => 0,
         };
         let stays_on_disk = self.broker.storage.state.bodies.on_disk(event.body);
@@ -168,7 +168,7 @@ impl<'a> Reporter<'a> {
                 return true;
             }
         };
-        let facts = Facts::of(event);
+        let facts = Facts::of(&self.broker.storage.state.stores[queue].corrected(event));
         let placed = self.broker.storage.place(&address, Intent::Put);
         let sent = placed
             .and_then(|placed| self.broker.post(placed, Sent::New(report.clone()), &facts, Extra::default()));

@@ -91,6 +91,8 @@ pub(crate) enum Task {
     DeleteUnused,
     /// Publish wills and end sessions of MQTT clients that did not come back.
     Sessions,
+    /// Forget the steps of the system clock that no message has seen.
+    ClockSteps,
     /// Go through what waits for a broker that is retired.
     Retire,
     /// Give destinations the settings of changed policies and defaults.
@@ -136,6 +138,7 @@ impl Task {
             | Self::Report
             | Self::ApplyRules
             | Self::Sessions
+            | Self::ClockSteps
             | Self::ApplyPolicies
             | Self::Replenish(_)
             | Self::Retire => None,

@@ -190,7 +190,8 @@ impl SessionManager<'_> {
             if storage.state.withholds(&user, topic) {
                 continue;
             }
-            let (event, on_disk, after) = (entry.event().clone(), entry.on_disk(), entry.after());
+            let event = storage.state.stores[log].corrected(entry.event());
+            let (on_disk, after) = (entry.on_disk(), entry.after());
             let store = storage.state.store(queue)?;
             let (number, persistent) = (store.next_id, !store.in_memory);
             let event = StoredEvent { id: number, ..event };

@@ -13,25 +13,19 @@ use crate::view::View;
 use postroad_model::id::{BodyId, EventId, Origin, StoreKey, WallMs};
 use postroad_record::{IdRange, PagedEvent, Removal, StoredEvent};
 use postroad_selector::{Properties, Value};
+use postroad_store::durations::Basis;
 
 impl Storage {
     pub(crate) fn apply_stored(&mut self, key: StoreKey, event: StoredEvent, durable: bool) {
         let size = self.state.bodies.hold(event.body, durable);
         let under_way = self.work.step_under_way();
         let is_replayed = self.work.replaying;
-        let is_absolute = event.expires != 0
-            && !is_replayed
-            && self
-                .state
-                .bodies
-                .get(event.body)
-                .is_none_or(postroad_model::message::Message::has_absolute_expiry);
+        let basis =
+            if is_replayed { Basis::Unknown } else { self.state.expiry_basis(event.body, event.expires) };
         let Some(store) = self.state.store_mut(key) else { return };
         let id = event.id;
-        if is_absolute {
-            store.durations.note_absolute();
-        } else if !is_replayed && (event.expires != 0 || store.ttl() != 0) {
-            store.note_duration(id);
+        if !is_replayed && (event.expires != 0 || store.ttl() != 0) {
+            store.durations.note(id, basis, || store.log.first().map_or(id, |entry| entry.event().id));
         }
         let next = store.next_id;
         store.next_id = next.max(id.saturating_add(1));

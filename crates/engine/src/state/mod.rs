@@ -45,6 +45,7 @@ use postroad_model::definition::Noun;
 use postroad_model::id::{JobKey, JoinKey, ObjectKey, StoreKey};
 use postroad_model::settings::{BrokerSettings, NamedObjectSettings};
 use postroad_selector::Tally;
+use postroad_store::durations::ClockSteps;
 use postroad_store::retired_origins::RetiredOrigins;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -131,6 +132,8 @@ pub(crate) struct State {
     /// Those of clients.
     pub(crate) selectors: Tally,
     pub(crate) now: Now,
+    /// The steps of the system clock that messages may have seen.
+    pub(crate) clock_steps: Arc<ClockSteps>,
     /// The disk has no room for more: what adds to it is refused, what takes from it goes on.
     pub(crate) disk_full: bool,
     /// The configuration file is being applied.
@@ -204,6 +207,7 @@ impl State {
             selectors: Tally::default(),
             readers: Slots::default(),
             now: Now::default(),
+            clock_steps: Arc::default(),
             disk_full: false,
             is_half_applied: false,
             crashed: false,

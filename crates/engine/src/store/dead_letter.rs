@@ -553,7 +553,7 @@ impl State {
             time: self.now.wall,
             count: before.map_or(0, |dead| dead.count).saturating_add(1),
             text: cut_short(&cause.text),
-            expires: event.expires,
+            expires: self.latest_expiry_of(event),
         }
     }
 

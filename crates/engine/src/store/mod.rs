@@ -44,7 +44,7 @@ use postroad_model::id::{BrokerId, EventId, JoinKey, ObjectKey, Origin, StoreKey
 use postroad_model::refusal::Code;
 use postroad_model::settings::{DedupeSettings, PublisherDedupe, StoreType};
 use postroad_record::{IdRange, MadeBy, StoreDefinition, StoredEvent};
-use postroad_store::durations::Durations;
+use postroad_store::durations::{Durations, shifted};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
@@ -473,14 +473,8 @@ impl Store {
         let by_sender = if event.expires == 0 { WallMs::MAX } else { event.expires };
         match by_store.min(by_sender) {
             WallMs::MAX => 0,
-            at => self.durations.corrected(event.id, at),
+            at => shifted(at, self.durations.shifts(event.id, event.arrived).expires),
         }
-    }
-
-    /// Notes that the expiry of the newest event stands for a duration.
-    #[inline]
-    pub(crate) fn note_duration(&mut self, id: EventId) {
-        self.durations.note_duration(id, || self.log.first().map_or(id, |entry| entry.event().id));
     }
 
     /// When expiry takes an event that is stored here; `None` if it does not: a queue's consumer holds it (QU-6), or its

@@ -23,6 +23,7 @@ use postroad_model::id::{BodyId, StoreKey, WallMs};
 use postroad_model::message::Incoming;
 use postroad_model::refusal::{Code, Refusal};
 use postroad_record::{Extra, Feedback, IdRange, Record, StoredEvent, Unscheduling};
+use postroad_store::durations::{Basis, ClockSteps, shifted};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -50,31 +51,39 @@ pub(crate) struct Scheduled {
     pub at: WallMs,
     /// Its further deliveries.
     pub repeat: Option<Box<Repeat>>,
-    /// Present if its sender gave a delay and not a time, and the broker has not restarted since.
-    delay: Option<Delayed>,
+    due_shift: Shift,
+    expiry_shift: Shift,
 }
 
-/// The state of a delay, which keeps its length when the clock steps.
+/// The correction of a deadline for the clock's steps since the message was scheduled.
 #[derive(Clone, Copy, Debug)]
-struct Delayed {
-    /// The sum of the clock's steps since the message was scheduled, in milliseconds.
-    shift: i64,
-    /// Its expiry stands for a duration, too.
-    moves_expiry: bool,
+struct Shift {
+    basis: Basis,
+    ms: i64,
+}
+
+impl Shift {
+    const UNKNOWN: Self = Self { basis: Basis::Unknown, ms: 0 };
+
+    /// `bound` is the most that the clock can have stepped forward in all.
+    const fn follow_clock(&mut self, by: i64, bound: i64) {
+        self.ms = match self.basis {
+            Basis::Duration => self.ms.saturating_add(by),
+            Basis::Absolute => 0,
+            Basis::Unknown => bound,
+        };
+    }
 }
 
 impl Scheduled {
     /// When it becomes an event, by the present clock.
-    pub(crate) fn due_now(&self) -> WallMs {
-        self.due.saturating_add_signed(self.delay.map_or(0, |delay| delay.shift))
+    pub(crate) const fn due_now(&self) -> WallMs {
+        self.due.saturating_add_signed(self.due_shift.ms)
     }
 
     /// When it expires, by the present clock; 0 for never.
-    fn expires_now(&self) -> WallMs {
-        match self.delay.filter(|delay| delay.moves_expiry && self.event.expires != 0) {
-            Some(delay) => self.event.expires.saturating_add_signed(delay.shift).max(1),
-            None => self.event.expires,
-        }
+    pub(crate) fn expires_now(&self) -> WallMs {
+        shifted(self.event.expires, self.expiry_shift.ms)
     }
 }
 
@@ -91,6 +100,8 @@ pub(crate) struct Schedule {
     reserved_below: u64,
     /// The wall-clock time for which there is a timer, 0 if there is none.
     timer: WallMs,
+    /// Those from before the latest step of the clock have numbers below this one.
+    stepped_below: u64,
 }
 
 impl Default for Schedule {
@@ -102,6 +113,7 @@ impl Default for Schedule {
             durable_next: 1,
             reserved_below: 1,
             timer: 0,
+            stepped_below: 0,
         }
     }
 }
@@ -154,19 +166,27 @@ impl Schedule {
     }
 
     /// The system clock has stepped by so many milliseconds.
-    pub(crate) fn follow_clock(&mut self, by: i64) {
+    pub(crate) fn follow_clock(&mut self, by: i64, steps: &ClockSteps) {
+        self.stepped_below = self.next;
         for scheduled in self.waiting.values_mut() {
-            if let Some(delay) = &mut scheduled.delay {
-                delay.shift = delay.shift.saturating_add(by);
-            }
+            let bound = steps.shift(scheduled.event.arrived);
+            scheduled.due_shift.follow_clock(by, bound);
+            scheduled.expiry_shift.follow_clock(by, bound);
             scheduled.at = look_at(scheduled.due_now(), scheduled.expires_now());
         }
         self.by_time = self.waiting.iter().map(|(number, scheduled)| (scheduled.at, *number)).collect();
     }
 
-    fn note_delay(&mut self, number: u64, moves_expiry: bool) {
+    /// Whether a message from before the latest step of the clock may wait. A repeated one keeps its number, but not its shift.
+    pub(crate) fn predates_step(&self) -> bool {
+        let mut earlier = self.waiting.range(..self.stepped_below);
+        earlier.any(|(_, it)| it.repeat.is_none() || it.due_shift.ms != 0)
+    }
+
+    fn note_bases(&mut self, number: u64, due: Basis, expiry: Basis) {
         if let Some(scheduled) = self.waiting.get_mut(&number) {
-            scheduled.delay = Some(Delayed { shift: 0, moves_expiry });
+            scheduled.due_shift.basis = due;
+            scheduled.expiry_shift.basis = expiry;
         }
     }
 
@@ -250,7 +270,6 @@ impl Broker {
             return false;
         }
         let (due, expires) = (scheduled.due_now(), scheduled.expires_now());
-        let is_duration = scheduled.delay.is_some_and(|delay| delay.moves_expiry);
         let Scheduled { event, on_disk, repeat, .. } = scheduled;
         let (now, mut facts) =
             (self.storage.state.now.wall, Facts { stays_on_disk: on_disk, expires, ..Facts::of(&event) });
@@ -281,18 +300,18 @@ impl Broker {
         self.retain_due(target, event.body, &facts, extra.as_ref());
         if needed {
             self.storage.prove_identity(target);
-            let id = self.store_event(target, event.body, &facts, extra.map(Arc::new));
-            if is_duration && facts.expires != 0 {
-                // The message itself may be on disk only, and can't say so.
-                self.storage.state.stores[target].note_duration(id);
-            }
+            self.store_event(target, event.body, &facts, extra.map(Arc::new));
         }
-        if let Some((due, event, repeat)) = again {
+        if let Some((due, mut event, repeat)) = again {
+            if !self.storage.state.clock_steps.is_empty() {
+                // The new time is by the present clock, so earlier steps must not move it after a restart.
+                event.arrived = now;
+            }
             let is_period = repeat.cron.is_empty();
             self.storage.record(Record::Scheduled { store: key, number, due, event }, on_disk);
             self.storage.record(Record::Repeats { store: key, number, repeat }, on_disk);
             if is_period {
-                self.storage.state.stores[key].schedule.note_delay(number, false);
+                self.storage.state.stores[key].schedule.note_bases(number, Basis::Duration, Basis::Duration);
             }
         }
         self.storage.state.bodies.release(event.body, false);
@@ -373,12 +392,12 @@ impl Broker {
 }
 
 impl Storage {
-    /// Takes a message that becomes an event later. The store has room for it. `is_delay` says that `due` stands for a duration.
+    /// Takes a message that becomes an event later. The store has room for it. `due_basis` says what `due` stands for.
     pub(crate) fn take_for_later(
         &mut self,
         key: StoreKey,
         (due, repeat): (WallMs, Option<Box<Repeat>>),
-        is_delay: bool,
+        due_basis: Basis,
         facts: &Facts,
         extra: Option<Arc<Extra>>,
         sent: Sent,
@@ -397,11 +416,8 @@ impl Storage {
         let event = self.state.event(0, body, facts, extra);
         let at = look_at(due, event.expires);
         self.record(Record::Scheduled { store: key, number, due, event }, durable);
-        if is_delay {
-            let moves_expiry =
-                self.state.bodies.get(body).is_some_and(|message| !message.has_absolute_expiry());
-            self.state.stores[key].schedule.note_delay(number, moves_expiry);
-        }
+        let expiry_basis = self.state.expiry_basis(body, facts.expires);
+        self.state.stores[key].schedule.note_bases(number, due_basis, expiry_basis);
         if let Some(repeat) = repeat {
             self.record(Record::Repeats { store: key, number, repeat }, durable);
         }
@@ -452,6 +468,9 @@ impl Storage {
             Record::Repeats { store, number, repeat } => {
                 let store = self.state.store_mut(store);
                 if let Some(scheduled) = store.and_then(|store| store.schedule.waiting.get_mut(&number)) {
+                    if !repeat.cron.is_empty() {
+                        scheduled.due_shift.basis = Basis::Absolute;
+                    }
                     scheduled.repeat = Some(repeat);
                 }
             }
@@ -484,9 +503,18 @@ impl Storage {
         store.remember_id_of(&event, durable);
         store.senders.add(&event, size);
         let at = look_at(due, event.expires);
-        store
-            .schedule
-            .insert(number, Scheduled { due, event, on_disk: durable, at, repeat: None, delay: None });
+        store.schedule.insert(
+            number,
+            Scheduled {
+                due,
+                event,
+                on_disk: durable,
+                at,
+                repeat: None,
+                due_shift: Shift::UNKNOWN,
+                expiry_shift: Shift::UNKNOWN,
+            },
+        );
         self.state.scheduled += 1;
     }
 

@@ -48,13 +48,17 @@ fn got(broker: &Broker, consumer: &str) -> Vec<String> {
 
 /// Sends a message that expires at a time of the clock, as JMS clients do.
 fn publish_until(broker: &mut Broker, producer: &str, name: &str, until: u64) {
+    broker.publish(producer, expiring_at(name, until));
+    broker.run();
+}
+
+fn expiring_at(name: &str, until: u64) -> Incoming {
     let properties =
         Properties { absolute_expiry_time: Some(Timestamp(until.cast_signed())), ..Properties::default() };
     let body = Body::Value(Value::String(name.into()));
     let mut bytes = Vec::new();
     Message { properties: Some(properties), body, ..Message::default() }.encode(&mut bytes);
-    broker.publish(producer, Incoming::parse(&bytes).unwrap());
-    broker.run();
+    Incoming::parse(&bytes).unwrap()
 }
 
 const STEPS: [fn(u64) -> u64; 2] = [|wall| wall + HOUR, |wall| wall - HOUR];
@@ -150,4 +154,56 @@ fn check_session(step: fn(u64) -> u64) {
         broker.wait(ms);
         assert_eq!(broker.engine.state().sessions.memory() > 0, is_there, "after {ms} ms");
     }
+}
+
+/// Runs a script while the clock is an hour behind, and then corrects the clock.
+fn with_clock_behind(script: &str) -> Broker {
+    let (mut broker, _) = queue();
+    broker.set_clock(|wall| wall - HOUR);
+    continue_with(&mut broker, script);
+    broker.set_clock(|wall| wall + HOUR);
+    broker.wait(1);
+    broker
+}
+
+#[test]
+fn a_join_copies_the_corrected_expiry() {
+    let mut broker = with_clock_behind("channel c\njoin c->q\npause c->q\npublish c 1{ttl=600000}");
+    continue_with(&mut broker, "resume c->q\nwait 599000\nstored q = 1\nwait 2000\nstored q =");
+}
+
+#[test]
+fn a_commit_corrects_the_deadlines_of_its_messages() {
+    let mut broker = with_clock_behind("begin T\npublish q 1{ttl=5000} 2{delay=7000} txn=T");
+    continue_with(
+        &mut broker,
+        "commit T\nwait 4000\nstored q = 1\nwait 2000\nstored q =\nwait 2000\nstored q = 2",
+    );
+}
+
+#[test]
+fn a_correction_survives_a_restart_and_goes_with_its_messages() {
+    for restart in ["crash", "restart", "restart checkpoint"] {
+        let mut broker = with_clock_behind("publish q 1{ttl=500000} 2{delay=600000}");
+        continue_with(&mut broker, restart);
+        continue_with(
+            &mut broker,
+            "wait 499000\nstored q = 1\nwait 2000\nstored q =\nwait 100000\nstored q = 2",
+        );
+        broker.wait(61_000);
+        assert!(broker.engine.state().said.keys().all(|(_, name)| name != "clock-steps"), "{restart}");
+        broker.check_digest();
+    }
+}
+
+#[test]
+fn a_time_to_live_beside_an_absolute_expiry_survives_a_correction() {
+    let (mut broker, producer) = queue();
+    broker.set_clock(|wall| wall - HOUR);
+    let mut message = expiring_at("order", 1_000 * HOUR + 60_000);
+    message.ttl_ms = Some(60_000);
+    broker.publish(&producer, message);
+    broker.run();
+    broker.set_clock(|wall| wall + HOUR);
+    continue_with(&mut broker, "wait 59000\nstored q = order\nwait 2000\nstored q =");
 }

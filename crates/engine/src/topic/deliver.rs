@@ -166,7 +166,7 @@ fn put_one_retained(broker: &mut Broker, key: ReaderKey, log: StoreKey, id: Even
     let Some(entry) = entry else { return true };
     let after = entry.after();
     let on_disk = entry.on_disk();
-    let event = entry.event().clone();
+    let event = state.stores[log].corrected(entry.event());
     let (object, topics) = subscription_of(state, key);
     let Some(queue) = state.readers[key].backlog else {
         return deliver_or_wait(broker, key, object.key, &topics.clone(), &event);

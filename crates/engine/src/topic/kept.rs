@@ -193,7 +193,8 @@ pub(crate) fn copy_publication(
     transit.path.retain(|first| *first != own);
     transit.destination = repeated.map(|to| Destination { store: TOPICS.to_owned(), broker: to.to_string() });
     extra.transit = Some(Arc::new(transit));
-    here.store_event(into, event.body, &Facts::of(event), Some(Arc::new(extra)));
+    let facts = Facts { expires: here.storage.state.latest_expiry_of(event), ..Facts::of(event) };
+    here.store_event(into, event.body, &facts, Some(Arc::new(extra)));
 }
 
 /// Forwards a batch of what a join has yet to look at; whether it has more.

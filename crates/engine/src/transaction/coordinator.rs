@@ -327,6 +327,7 @@ impl<'a> Coordinator<'a> {
         }
         Ok(Put {
             admitted,
+            admitted_at: engine.state().now.wall,
             uid,
             name,
             body,
@@ -609,7 +610,7 @@ impl<'a> Coordinator<'a> {
     }
 
     fn let_in(&mut self, client: &Client, put: Put) -> Step {
-        let Put { mut admitted, body, message, in_memory, has_room, promised_bytes, .. } = put;
+        let Put { mut admitted, admitted_at, body, message, in_memory, has_room, promised_bytes, .. } = put;
         let key = admitted.store;
         self.engine.transactions.in_memory -= in_memory;
         if let Some(store) = self.engine.broker.storage.state.store_mut(key) {
@@ -620,7 +621,7 @@ impl<'a> Coordinator<'a> {
             // Its store looks for publish keys in it, and it may have left memory since.
             self.engine.broker.storage.state.bodies.loaded(body, Some(message), false);
         }
-        self.engine.state().admit_again(&mut admitted);
+        self.engine.state().admit_again(&mut admitted, body, admitted_at);
         let earlier = self.engine.broker.let_in(Sender::Known(client), admitted, Sent::Held(body));
         self.engine.broker.storage.state.bodies.release(body, false);
         self.engine.broker.storage.state.note_arrival(key);

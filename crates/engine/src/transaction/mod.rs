@@ -14,10 +14,11 @@ use crate::channel::reader::ReaderKey;
 use crate::client::consumer::Source;
 use crate::command::{Client, ConnId, ConsumerKey, LinkNo, Settlement, TxnNo};
 use crate::ingest::client::Admitted;
-use postroad_model::id::{BodyId, EventId, StoreKey, StoreUid};
+use postroad_model::id::{BodyId, EventId, StoreKey, StoreUid, WallMs};
 use postroad_model::message::Message;
 use postroad_model::refusal::{Code, Refusal};
 use postroad_record::Xid;
+use postroad_store::durations::ClockSteps;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -90,6 +91,8 @@ struct Transaction {
 #[derive(Debug)]
 struct Put {
     admitted: Admitted,
+    /// The time of the system clock from which its deadlines were computed.
+    admitted_at: WallMs,
     /// The identity that its store had, and its name.
     uid: StoreUid,
     name: Arc<str>,
@@ -185,6 +188,13 @@ impl Transactions {
             return Ok(());
         };
         Err(too_large(&text))
+    }
+
+    /// Whether the deadlines of a message that was sent depend on these steps of the clock.
+    pub(crate) fn predates(&self, steps: &ClockSteps) -> bool {
+        let all = self.open.values().chain(self.held.values().map(|held| &held.transaction));
+        // After a step back the shift is 0, and the correction that follows needs no earlier step.
+        all.flat_map(|transaction| &transaction.puts).any(|put| steps.shift(put.admitted_at) != 0)
     }
 
     /// Those of a connection.

@@ -103,7 +103,7 @@ pub(super) fn durable_part(storage: &mut Storage, transaction: &Transaction, sta
         if put.admitted.is_durable(store) {
             storage.write_body(put.body, store.is_queue());
             let message = put.message.as_ref().map(|it| (it.annotations_len(), it.bytes().clone()));
-            sends.push(PreparedSend { message, ..put.admitted.prepared(put.uid, put.body, at) });
+            sends.push(PreparedSend { message, ..put.admitted.prepared(put.uid, put.body, put.admitted_at) });
         }
     }
     let acks = transaction.outcomes.iter().filter_map(|it| durable_acks(&storage.state, it)).collect();
@@ -160,6 +160,7 @@ fn resumed_put(state: &mut State, send: PreparedSend) -> Option<Put> {
     let message = send.message.and_then(|(annotations, bytes)| Message::from_stored(bytes, annotations).ok());
     Some(Put {
         admitted,
+        admitted_at: send.event.arrived,
         uid: send.uid,
         name,
         body,

@@ -48,7 +48,7 @@ struct Part {
 /// A prepared branch, with the connections that wait for its end.
 #[derive(Debug)]
 pub(super) struct Held {
-    transaction: Transaction,
+    pub(super) transaction: Transaction,
     askers: Vec<Asker>,
 }
 

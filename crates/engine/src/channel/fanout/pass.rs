@@ -44,7 +44,9 @@ impl<'a> Passing<'a> {
         };
         let message = |entry: &Entry| state.bodies.get(entry.event().body);
         let is_fleeting = |entry: &Entry| {
-            let is_alive = entry.event().expires == 0 || entry.event().expires > state.now.wall;
+            // After a step of the clock the queue decides, with the corrected expiry.
+            let expires = entry.event().expires;
+            let is_alive = expires == 0 || (expires > state.now.wall && state.clock_steps.is_empty());
             !entry.event().durable
                 && !entry.on_disk()
                 && is_alive

@@ -130,7 +130,8 @@ pub(crate) fn move_on(broker: &mut Broker) -> bool {
 /// `None` if the first message goes on waiting, or there is none.
 fn move_first(broker: &mut Broker, queue: StoreKey, name: &str) -> Option<()> {
     let state = &broker.storage.state;
-    let event = state.stores[queue].log.from(0).find(|entry| entry.hold() == Hold::Ready)?.event().clone();
+    let parked = &state.stores[queue];
+    let event = parked.corrected(parked.log.from(0).find(|entry| entry.hold() == Hold::Ready)?.event());
     let (kind, dest) = waits_for(name)?;
     let store = if kind == "queue" { state.queues.get(dest) } else { state.channels.get(dest) }.copied();
     broker.load_or_wait(queue, event.id, Task::Talk).then_some(())?;

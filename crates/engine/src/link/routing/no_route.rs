@@ -58,7 +58,7 @@ impl<'a> DeadEnds<'a> {
     fn send_first(&mut self, queue: StoreKey, to: &str) -> Option<()> {
         let state = &mut self.broker.storage.state;
         let entry = state.store(queue)?.log.from(0).find(|entry| matches!(entry.hold(), Hold::Ready))?;
-        let event = entry.event().clone();
+        let event = state.stores[queue].corrected(entry.event());
         let (next, extra) = way_out(state, &event, to)?;
         self.broker
             .admit(next, Source::Rerouted, &Candidate::new(Body::Held(event.body), &Facts::of(&event)))

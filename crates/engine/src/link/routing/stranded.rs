@@ -99,6 +99,7 @@ pub(crate) fn readdress(
     broker: &str,
     over: Option<StoreKey>,
 ) -> Result<(), Refusal> {
+    let event = &here.storage.state.stores[queue].corrected(event);
     let name = event.destination().map(|to| to.store.clone()).unwrap_or_default();
     let mut to = Destination { store: name, broker: broker.to_owned() };
     let next = match over {

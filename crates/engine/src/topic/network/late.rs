@@ -86,11 +86,12 @@ pub(super) fn publish_due(broker: &mut Broker) -> bool {
             continue;
         };
         // A later one may have replaced it.
-        let Some(kept) = state.fanout.retained.and_then(|log| state.stores[log].log.get(id)) else {
+        let log = state.fanout.retained.map(|log| &state.stores[log]);
+        let Some(kept) = log.and_then(|log| Some(log.corrected(log.log.get(id)?.event()))) else {
             continue;
         };
-        let (body, facts) = (kept.event().body, Facts::of(kept.event()));
-        let publisher = Extra::publisher_of(kept.event().sender(), None);
+        let (body, facts) = (kept.body, Facts::of(&kept));
+        let publisher = Extra::publisher_of(kept.sender(), None);
         let extra = Extra { publisher, transit, is_local: true, ..Extra::default() };
         if let Err(refusal) = publish::publish_to_topic(broker, &topic, body, &facts, extra, None) {
             tracing::warn!(%topic, %refusal, "subscribers are not sent a retained publication that they missed during a cut");

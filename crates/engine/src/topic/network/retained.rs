@@ -285,6 +285,8 @@ fn give(broker: &mut Broker, neighbour: &str, topic: &str, path: Vec<StoreUid>, 
         return;
     }
     let extra = Extra { topic: Some(state.topics.abroad.outward(topic)), path, ..Extra::default() };
+    let expires =
+        event.zip(state.fanout.retained).map_or(0, |(event, log)| state.stores[log].expiry_of(event));
     let (body, facts) = event.map_or_else(
         || {
             // Invariant: these bytes are a message.
@@ -293,7 +295,7 @@ fn give(broker: &mut Broker, neighbour: &str, topic: &str, path: Vec<StoreUid>, 
             let body = state.bodies.take_in(crate::ingest::client::Sent::New(empty));
             (body, Facts { durable: false, priority: 4, expires: 0, stays_on_disk: false })
         },
-        |event| (event.body, Facts::of(event)),
+        |event| (event.body, Facts { expires, ..Facts::of(event) }),
     );
     let queue = queue_to(&mut broker.storage, neighbour);
     broker.storage.prove_identity(queue);
