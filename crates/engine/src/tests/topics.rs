@@ -587,3 +587,13 @@ fn the_retained_publications_of_a_new_subscription_do_not_count_as_pending() {
     }
     proves("LIM-2");
 }
+
+#[test]
+fn a_retained_publication_is_copied_with_its_corrected_expiry() {
+    let mut broker = super::script::check("queue q");
+    broker.set_clock(|_| 3_600_000_000);
+    super::script::continue_with(&mut broker, "publish topic://a/b 1{retain,ttl=600000}");
+    broker.set_clock(|wall| wall + 3_600_000);
+    let script = "subscription s topic=a/b to=q\nwait 599000\nstored q = 1\nwait 2000\nstored q =";
+    super::script::continue_with(&mut broker, script);
+}

@@ -46,10 +46,11 @@ pub(crate) fn put_into(broker: &mut Broker, key: ReaderKey, id: EventId) -> bool
         Some(_) => virtual_topic::entry::leaves_out(broker, object, entry.event()),
         None => network::entry::leaves_out(state, object, entry.event()),
     };
+    let event = state.stores[object.store].corrected(entry.event());
     let (object, durable) = (object.key, object.settings.persistent && entry.on_disk());
     // This publication is a live one.
     let topics = TopicReader { marks_retained: false, ..topics.clone() };
-    if !is_left_out && !deliver_or_wait(broker, key, object, &topics, &entry.event().clone()) {
+    if !is_left_out && !deliver_or_wait(broker, key, object, &topics, &event) {
         return false;
     }
     if broker.storage.state.objects.contains_key(&object) {
