@@ -466,14 +466,18 @@ impl Store {
     /// When the event leaves this store by time; 0 means never. The earlier of its own and the store's (`ttl`).
     #[must_use]
     pub(crate) fn leaves_at(&self, event: &StoredEvent) -> WallMs {
-        let by_store = match self.ttl() {
-            0 => WallMs::MAX,
-            ttl => event.arrived.saturating_add(ttl),
-        };
-        let by_sender = if event.expires == 0 { WallMs::MAX } else { event.expires };
+        let ttl = self.ttl();
+        if ttl == 0 && event.expires == 0 {
+            return 0;
+        }
+        // The store's `ttl` is a duration, whatever the event's own expiry stands for.
+        let shifts = self.durations.shifts(event.id, event.arrived);
+        let by_store =
+            if ttl == 0 { WallMs::MAX } else { shifted(event.arrived.saturating_add(ttl), shifts.arrived) };
+        let by_sender = if event.expires == 0 { WallMs::MAX } else { shifted(event.expires, shifts.expires) };
         match by_store.min(by_sender) {
             WallMs::MAX => 0,
-            at => shifted(at, self.durations.shifts(event.id, event.arrived).expires),
+            at => at,
         }
     }
 

@@ -207,3 +207,16 @@ fn a_time_to_live_beside_an_absolute_expiry_survives_a_correction() {
     broker.set_clock(|wall| wall + HOUR);
     continue_with(&mut broker, "wait 59000\nstored q = order\nwait 2000\nstored q =");
 }
+
+#[test]
+fn the_ttl_of_a_store_is_a_duration_for_every_message() {
+    let (mut broker, _) = queue();
+    continue_with(&mut broker, "queue q ttl=600000\npublish q old\nrestart");
+    let producer = broker.producer("R", ProducerTarget::Address(address())).unwrap();
+    publish_until(&mut broker, &producer, "distant", 1_024 * HOUR);
+    for step in STEPS {
+        broker.set_clock(step);
+        continue_with(&mut broker, "wait 2000\nstored q = old distant");
+    }
+    continue_with(&mut broker, "wait 595000\nstored q = old distant\nwait 2000\nstored q =");
+}
