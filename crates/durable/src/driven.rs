@@ -129,6 +129,11 @@ impl Driven {
         self.each(|engine| engine.became_durable(step));
     }
 
+    /// As [`Engine::set_disk_room`].
+    pub(crate) fn set_disk_room(&mut self, room: postroad_engine::DiskRoom) {
+        self.each(|engine| engine.set_disk_room(room));
+    }
+
     /// As [`Engine::set_disk_full`].
     pub(crate) fn set_disk_full(&mut self, full: bool) {
         self.each(|engine| engine.set_disk_full(full));

@@ -203,6 +203,10 @@ impl<R> DurableEngine<R> {
         }
         self.out.steps = steps;
         self.is_drafting = false;
+        if self.engine.engine().has_exceeded_disk_room() {
+            self.log.note_exceeded_room()?;
+        }
+        self.engine.set_disk_room(self.log.disk_room());
         self.reclaim_space(false);
         if !self.ending && self.log.wants_checkpoint(self.engine.engine().live_segments()) {
             self.checkpoint()?;

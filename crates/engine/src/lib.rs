@@ -46,6 +46,7 @@ pub use postroad_api as admin;
 pub use crate::channel::fanout::TOPICS;
 pub use crate::scheduler::Now;
 pub use engine::Engine;
+pub use engine::journal::DiskRoom;
 pub use message::bodies::SegmentUse;
 pub use postroad_engine_api::*;
 pub use postroad_record::Fork;

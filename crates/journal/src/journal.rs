@@ -335,6 +335,25 @@ impl Journal {
         table.short || table.tight || table.free.is_some_and(|free| free < bytes / 2)
     }
 
+    /// The free bytes of the file system in whole segments, less those that the reserve still lacks. `None` if they are not known.
+    #[must_use]
+    pub fn free_outside_reserve(&self) -> Option<u64> {
+        let (table, size) = (self.segments.table(), self.segment_size());
+        let lacking = table.reserve.segments.saturating_sub(table.ready.len()) as u64;
+        // One segment is left for the headers of frames and files.
+        Some((table.free? / size).saturating_sub(lacking + 1) * size)
+    }
+
+    /// Measures the free space now. The keeper does so only when it has work.
+    ///
+    /// # Errors
+    /// [`Error::Io`](crate::Error::Io)
+    pub fn measure_free_space(&self) -> Result<(), crate::Error> {
+        let free = self.segments.or_fail("", crate::Operation::Open, self.segments.disk.free_space())?;
+        self.segments.table().free = free;
+        Ok(())
+    }
+
     /// Whether the reserve is allocated, besides a segment that is being filled.
     #[must_use]
     pub fn has_reserve(&self) -> bool {

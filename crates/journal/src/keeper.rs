@@ -203,6 +203,7 @@ impl Keeper {
     fn create(&mut self, name: String, size: u64) -> Result<Work, Error> {
         match create_spare(self.segments.disk.as_ref(), &self.segments.options, &name, size) {
             Ok(file) => {
+                self.segments.table().note_taken(size);
                 self.add_ready(SegmentFile { name, size, file });
                 let mut table = self.segments.table();
                 (table.full, table.short) = (false, false);

@@ -129,6 +129,11 @@ impl Table {
         (1..self.reserve.segments).contains(&self.ready.len()) && !(self.full || self.tight || self.stopped)
     }
 
+    /// A new file has taken so many of the free bytes.
+    pub(crate) fn note_taken(&mut self, size: u64) {
+        self.free = self.free.map(|free| free.saturating_sub(size));
+    }
+
     /// Whether a spare segment is to be removed.
     pub(crate) fn has_surplus(&self, options: &Options) -> bool {
         self.reserve.releases_spare && self.ready.len() > self.ready_target(options) + 1

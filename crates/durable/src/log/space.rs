@@ -6,7 +6,7 @@
 
 use super::round::{Candidate, Round};
 use super::{Log, Pending};
-use postroad_engine::{Engine, SegmentUse};
+use postroad_engine::{DiskRoom, Engine, SegmentUse};
 use postroad_journal::{Reserve, SegmentInfo};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -64,6 +64,8 @@ pub(super) struct SpaceState {
     measured_weight: u64,
     /// The free bytes into which the last checkpoint did not fit.
     too_small: Option<u64>,
+    /// The free bytes into which a message or a commit did not fit.
+    exceeded: Option<u64>,
     /// The fill when segments for compaction were last chosen.
     planned_at: Option<Fill>,
     /// A round has started, and its checkpoint has not.
@@ -104,9 +106,10 @@ impl Log {
             self.journal.set_reserve(self.space.reserve);
         }
         self.space.had_reserve = self.space.had_reserve || self.journal.has_reserve();
+        self.space.exceeded.take_if(|then| self.journal.free_outside_reserve().is_none_or(|now| now > *then));
         let pressure = if self.is_full() || members == Members::TooManyFull || engine.is_disk_low() {
             Pressure::Full
-        } else if self.journal.is_short() || members == Members::SomeFull {
+        } else if self.journal.is_short() || members == Members::SomeFull || self.space.exceeded.is_some() {
             Pressure::Short
         } else {
             Pressure::None
@@ -272,6 +275,20 @@ impl Log {
     /// As [`Journal::is_nearly_full`](postroad_journal::Journal::is_nearly_full).
     pub(crate) fn is_nearly_full(&self) -> bool {
         self.journal.is_nearly_full()
+    }
+
+    /// The space that new messages may take behind the frames that wait.
+    pub(crate) fn disk_room(&self) -> DiskRoom {
+        let waiting = self.waiting.iter().filter_map(Pending::frame).map(|(_, payload)| payload.len() as u64);
+        let free =
+            self.journal.free_outside_reserve().map_or(u64::MAX, |free| free.saturating_sub(waiting.sum()));
+        DiskRoom { free, segment: self.journal.segment_size() }
+    }
+
+    /// A message or commit was refused for its size. Space counts as short until more is free, so that dead segments are freed.
+    pub(crate) fn note_exceeded_room(&mut self) -> Result<(), postroad_journal::Error> {
+        self.space.exceeded = self.journal.free_outside_reserve();
+        self.journal.measure_free_space()
     }
 
     /// Whether publishers are refused for lack of space, here or at other members.

@@ -2,7 +2,7 @@
 
 mod clock;
 mod costly;
-mod journal;
+pub(crate) mod journal;
 
 use crate::broker::Broker;
 use crate::client::composite::{parts, turns};
@@ -517,6 +517,7 @@ impl Storage {
         let message = self.state.bodies.get(id)?;
         let body = BodyRef { id, annotations: message.annotations_len(), bytes: message.bytes() };
         let at = postroad_record::append_body(&body, &mut self.work.pending);
+        self.state.disk_room.free = self.state.disk_room.free.saturating_sub(message.len() as u64);
         Some((Step(self.work.last_step.0 + 1), at))
     }
 }

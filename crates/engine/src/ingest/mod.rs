@@ -239,6 +239,15 @@ impl Broker {
         if checks.client && durable && state.has_stored_enough() {
             return Err(state.stored_enough(&store.name));
         }
+        match candidate.body {
+            Body::New(message) if durable => state.check_fits(&store.name, message.len() as u64)?,
+            Body::Held(body)
+                if durable && matches!(source, Source::Forwarded) && !state.bodies.on_disk(body) =>
+            {
+                state.check_fits(&store.name, state.bodies.size(body))?;
+            }
+            _ => {}
+        }
         if let Some(conn) = checks.reserve {
             self.check_kept_room(conn, durable || candidate.is_retained)?;
         }

@@ -24,6 +24,7 @@ use crate::client::send_numbers::SendNumbers;
 use crate::collections::interner::Alike;
 use crate::collections::slots::Slots;
 use crate::collections::table::Table;
+use crate::engine::journal::DiskRoom;
 use crate::join::Join;
 use crate::link::Links;
 use crate::link::apply::Defined;
@@ -47,6 +48,7 @@ use postroad_model::settings::{BrokerSettings, NamedObjectSettings};
 use postroad_selector::Tally;
 use postroad_store::durations::ClockSteps;
 use postroad_store::retired_origins::RetiredOrigins;
+use std::cell::Cell;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -136,6 +138,9 @@ pub(crate) struct State {
     pub(crate) clock_steps: Arc<ClockSteps>,
     /// The disk has no room for more: what adds to it is refused, what takes from it goes on.
     pub(crate) disk_full: bool,
+    pub(crate) disk_room: DiskRoom,
+    /// Something did not fit into `disk_room`, so the free space is to be measured again.
+    pub(crate) has_exceeded_room: Cell<bool>,
     /// The configuration file is being applied.
     pub(crate) is_half_applied: bool,
     /// This start continues no clean stop.
@@ -209,6 +214,8 @@ impl State {
             now: Now::default(),
             clock_steps: Arc::default(),
             disk_full: false,
+            disk_room: DiskRoom::UNLIMITED,
+            has_exceeded_room: Cell::new(false),
             is_half_applied: false,
             crashed: false,
             is_stopping: false,

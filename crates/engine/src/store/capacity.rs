@@ -435,6 +435,23 @@ impl State {
         Err(Refusal::new(Code::DiskFull, name, text))
     }
 
+    /// Refuses a message or a commit that would take so many bytes of the disk, if it would reach into the reserve. Nothing behind
+    /// it could be written then, not even the acknowledgements that free space.
+    #[inline]
+    pub(crate) fn check_fits(&self, name: &str, bytes: u64) -> Result<(), Refusal> {
+        if bytes <= self.disk_room.limit() { Ok(()) } else { Err(self.does_not_fit(name, bytes)) }
+    }
+
+    #[cold]
+    fn does_not_fit(&self, name: &str, bytes: u64) -> Refusal {
+        self.has_exceeded_room.set(true);
+        let text = format!(
+            "{bytes} bytes are needed on the disk of this broker, and {} are free outside its reserve: free some space, or send less at once",
+            self.disk_room.free
+        );
+        Refusal::new(Code::DiskFull, name, text)
+    }
+
     /// Whether the messages have reached `max_stored` (LIM-1).
     #[inline]
     pub(crate) const fn has_stored_enough(&self) -> bool {

@@ -206,3 +206,20 @@ fn new_patterns_with_dots_wait_until_all_members_know_them() {
         LinkSettings { exclude: vec![DestinationPattern::topic("+/$dots/A.>")], ..LinkSettings::default() };
     assert!(broker.engine.state().check_members_read("L", &Definition::Link(Box::new(link))).is_err());
 }
+
+#[test]
+fn only_a_prepared_transaction_commits_beyond_the_free_space() {
+    let mut broker = in_doubt(0);
+    let large = "x".repeat(3_000);
+    let small = "y".repeat(400);
+    continue_with(&mut broker, &format!("begin U\npublish a {small} {small} {small} {small} txn=U"));
+    broker.engine.set_disk_room(crate::DiskRoom { free: 1_500, segment: 2_000 });
+    let super::broker::Fate::Refused(refusal) = broker.discharge("U", crate::TxnEnd::Commit) else {
+        panic!("the commit does not fit")
+    };
+    assert!(refusal.message.contains("DISK_FULL"), "{refusal}");
+    continue_with(&mut broker, &format!("publish a {large} => DISK_FULL\npublish a 6\nstored a = 1 2 3 6"));
+    broker.engine.set_disk_room(crate::DiskRoom { free: 0, segment: 2 });
+    order(&mut broker, XaOrder::Commit { xid: xid(), one_phase: false });
+    continue_with(&mut broker, "stored b = 4 5");
+}

@@ -594,10 +594,13 @@ impl<'a> Coordinator<'a> {
         if let Some(reason) = &transaction.failed {
             return Err(reason.clone());
         }
+        let (state, mut bytes) = (self.engine.state(), transaction.cost as u64);
         for put in transaction.puts.iter().filter(|put| !self.has_lost_requester(put)) {
             let store = self.store_of(put).ok_or_else(|| gone(&put.name))?;
             if put.admitted.is_durable(store) {
-                self.engine.state().check_disk(&store.name)?;
+                state.check_disk(&store.name)?;
+                bytes = bytes.saturating_add(state.disk_room.taken_by(put.deferred));
+                state.check_fits(&store.name, bytes)?;
             }
         }
         Ok(())
