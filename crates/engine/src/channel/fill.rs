@@ -114,9 +114,11 @@ impl Storage {
         let object = &self.state.objects[&reader.who.object().expect("the reader is a named object's")];
         let (object, durable) = (object.key, object.settings.persistent && last.on_disk());
         let first = reader.is_session().then(|| self.state.stores[queue].next_id);
+        let source = reader.store;
         for (at, entry) in (0..).zip(run) {
             let id = first.map_or(entry.event().id, |first| first + at);
-            self.store_copy(queue, StoredEvent { id, ..entry.event().clone() }, entry.after(), durable);
+            let event = StoredEvent { id, ..self.state.stores[source].corrected(entry.event()) };
+            self.store_copy(queue, event, entry.after(), durable);
         }
         self.work.schedule(Task::Dispatch(queue));
         self.record(Record::ObjectMoved { object, low: last.event().id + 1, done: Vec::new() }, durable);

@@ -2,7 +2,7 @@
 
 mod clock;
 mod costly;
-mod journal;
+pub(crate) mod journal;
 
 use crate::broker::Broker;
 use crate::client::composite::{parts, turns};
@@ -405,6 +405,7 @@ impl Engine {
             Task::Report => Reporter::new(&mut self.broker).run(),
             Task::Trigger(queue) => crate::trigger::run(&mut self.broker, queue),
             Task::Sessions => SessionManager::new(&mut self.broker).run(),
+            Task::ClockSteps => self.review_clock_steps(),
             Task::Retire => retire::go_on_retiring(self),
             Task::ApplyPolicies => crate::manage::policies::apply_some(&mut self.broker),
             Task::Replenish(producer) => {
@@ -517,6 +518,7 @@ impl Storage {
         let message = self.state.bodies.get(id)?;
         let body = BodyRef { id, annotations: message.annotations_len(), bytes: message.bytes() };
         let at = postroad_record::append_body(&body, &mut self.work.pending);
+        self.state.disk_room.free = self.state.disk_room.free.saturating_sub(message.len() as u64);
         Some((Step(self.work.last_step.0 + 1), at))
     }
 }

@@ -25,6 +25,7 @@ use crate::client::send_numbers::SendNumbers;
 use crate::collections::interner::Alike;
 use crate::collections::slots::Slots;
 use crate::collections::table::Table;
+use crate::engine::journal::DiskRoom;
 use crate::join::Join;
 use crate::link::Links;
 use crate::link::apply::Defined;
@@ -47,7 +48,9 @@ use postroad_model::definition::Noun;
 use postroad_model::id::{JobKey, JoinKey, ObjectKey, StoreKey};
 use postroad_model::settings::{BrokerSettings, NamedObjectSettings};
 use postroad_selector::Tally;
+use postroad_store::durations::ClockSteps;
 use postroad_store::retired_origins::RetiredOrigins;
+use std::cell::Cell;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -133,8 +136,13 @@ pub(crate) struct State {
     /// Those of clients.
     pub(crate) selectors: Tally,
     pub(crate) now: Now,
+    /// The steps of the system clock that messages may have seen.
+    pub(crate) clock_steps: Arc<ClockSteps>,
     /// The disk has no room for more: what adds to it is refused, what takes from it goes on.
     pub(crate) disk_full: bool,
+    pub(crate) disk_room: DiskRoom,
+    /// Something did not fit into `disk_room`, so the free space is to be measured again.
+    pub(crate) has_exceeded_room: Cell<bool>,
     /// The configuration file is being applied.
     pub(crate) is_half_applied: bool,
     /// This start continues no clean stop.
@@ -210,7 +218,10 @@ impl State {
             selectors: Tally::default(),
             readers: Slots::default(),
             now: Now::default(),
+            clock_steps: Arc::default(),
             disk_full: false,
+            disk_room: DiskRoom::UNLIMITED,
+            has_exceeded_room: Cell::new(false),
             is_half_applied: false,
             crashed: false,
             is_stopping: false,

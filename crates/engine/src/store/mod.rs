@@ -43,7 +43,7 @@ use postroad_model::id::{BrokerId, EventId, JoinKey, ObjectKey, Origin, StoreKey
 use postroad_model::refusal::Code;
 use postroad_model::settings::{DedupeSettings, PublisherDedupe, StoreType};
 use postroad_record::{IdRange, MadeBy, StoreDefinition, StoredEvent};
-use postroad_store::durations::Durations;
+use postroad_store::durations::{Durations, shifted};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
@@ -465,21 +465,19 @@ impl Store {
     /// When the event leaves this store by time; 0 means never. The earlier of its own and the store's (`ttl`).
     #[must_use]
     pub(crate) fn leaves_at(&self, event: &StoredEvent) -> WallMs {
-        let by_store = match self.ttl() {
-            0 => WallMs::MAX,
-            ttl => event.arrived.saturating_add(ttl),
-        };
-        let by_sender = if event.expires == 0 { WallMs::MAX } else { event.expires };
+        let ttl = self.ttl();
+        if ttl == 0 && event.expires == 0 {
+            return 0;
+        }
+        // The store's `ttl` is a duration, whatever the event's own expiry stands for.
+        let shifts = self.durations.shifts(event.id, event.arrived);
+        let by_store =
+            if ttl == 0 { WallMs::MAX } else { shifted(event.arrived.saturating_add(ttl), shifts.arrived) };
+        let by_sender = if event.expires == 0 { WallMs::MAX } else { shifted(event.expires, shifts.expires) };
         match by_store.min(by_sender) {
             WallMs::MAX => 0,
-            at => self.durations.corrected(event.id, at),
+            at => at,
         }
-    }
-
-    /// Notes that the expiry of the newest event stands for a duration.
-    #[inline]
-    pub(crate) fn note_duration(&mut self, id: EventId) {
-        self.durations.note_duration(id, || self.log.first().map_or(id, |entry| entry.event().id));
     }
 
     /// When expiry takes an event that is stored here; `None` if it does not: a queue's consumer holds it (QU-6), or its

@@ -45,10 +45,11 @@ pub(crate) fn put_into(broker: &mut Broker, key: ReaderKey, id: EventId) -> bool
         Some(_) => virtual_topic::entry::leaves_out(broker, object, entry.event()),
         None => network::entry::leaves_out(state, object, entry.event()),
     };
+    let event = state.stores[object.store].corrected(entry.event());
     let (object, durable) = (object.key, object.settings.persistent && entry.on_disk());
     // This publication is a live one.
     let topics = TopicReader { marks_retained: false, ..topics.clone() };
-    if !is_left_out && !deliver_or_wait(broker, key, object, &topics, &entry.event().clone()) {
+    if !is_left_out && !deliver_or_wait(broker, key, object, &topics, &event) {
         return false;
     }
     if broker.storage.state.objects.contains_key(&object) {
@@ -165,7 +166,7 @@ fn put_one_retained(broker: &mut Broker, key: ReaderKey, log: StoreKey, id: Even
     let Some(entry) = entry else { return true };
     let after = entry.after();
     let on_disk = entry.on_disk();
-    let event = entry.event().clone();
+    let event = state.stores[log].corrected(entry.event());
     let (object, topics) = subscription_of(state, key);
     let Some(queue) = state.readers[key].backlog else {
         return deliver_or_wait(broker, key, object.key, &topics.clone(), &event);

@@ -327,6 +327,7 @@ impl<'a> Coordinator<'a> {
         }
         Ok(Put {
             admitted,
+            admitted_at: engine.state().now.wall,
             uid,
             name,
             body,
@@ -593,10 +594,13 @@ impl<'a> Coordinator<'a> {
         if let Some(reason) = &transaction.failed {
             return Err(reason.clone());
         }
+        let (state, mut bytes) = (self.engine.state(), transaction.cost as u64);
         for put in transaction.puts.iter().filter(|put| !self.has_lost_requester(put)) {
             let store = self.store_of(put).ok_or_else(|| gone(&put.name))?;
             if put.admitted.is_durable(store) {
-                self.engine.state().check_disk(&store.name)?;
+                state.check_disk(&store.name)?;
+                bytes = bytes.saturating_add(state.disk_room.taken_by(put.deferred));
+                state.check_fits(&store.name, bytes)?;
             }
         }
         Ok(())
@@ -609,7 +613,7 @@ impl<'a> Coordinator<'a> {
     }
 
     fn let_in(&mut self, client: &Client, put: Put) -> Step {
-        let Put { mut admitted, body, message, in_memory, has_room, promised_bytes, .. } = put;
+        let Put { mut admitted, admitted_at, body, message, in_memory, has_room, promised_bytes, .. } = put;
         let key = admitted.store;
         self.engine.transactions.in_memory -= in_memory;
         if let Some(store) = self.engine.broker.storage.state.store_mut(key) {
@@ -620,7 +624,7 @@ impl<'a> Coordinator<'a> {
             // Its store looks for publish keys in it, and it may have left memory since.
             self.engine.broker.storage.state.bodies.loaded(body, Some(message), false);
         }
-        self.engine.state().admit_again(&mut admitted);
+        self.engine.state().admit_again(&mut admitted, body, admitted_at);
         let earlier = self.engine.broker.let_in(Sender::Known(client), admitted, Sent::Held(body));
         self.engine.broker.storage.state.bodies.release(body, false);
         self.engine.broker.storage.state.note_arrival(key);
