@@ -3,8 +3,11 @@
 import contextlib
 import os
 import socket
+import subprocess
 
-from harness import eventually, proves
+import pytest
+
+from harness import Refused, eventually, proves
 from harness.broker import BINARY
 from harness.mqtt import Device
 
@@ -23,19 +26,45 @@ def on_small_disk(broker, mebibytes):
     return broker.start()
 
 
-def test_status_and_metrics_answer_while_the_journal_waits(make_broker):
+def test_a_message_that_does_not_fit_on_the_disk_is_refused_and_blocks_nothing(make_broker):
     broker = make_broker(start=False)
     text = broker.config.read_text()
     broker.config.write_text("\n".join('segment_size = "1MiB"' if line.startswith("segment_size") else line for line in text.split("\n")))
-    on_small_disk(broker, 5).queues("jobs")
+    sender = on_small_disk(broker, 6).connect()
+    broker.queues("jobs")
+    with pytest.raises(Refused) as refusal:
+        sender.sender("jobs").send(b"x" * (5 << 20), durable=True)
+    assert refusal.value.reason == "DISK_FULL"
+    sender.sender("jobs").send("small", durable=True)
+    assert sender.receiver("jobs").accept(1) == ["small"]
+
+
+HANGING_SYNC = """
+#include <sys/syscall.h>
+#include <unistd.h>
+int fdatasync(int file) {
+    while (access("hang", F_OK) == 0) usleep(10000);
+    return syscall(SYS_fdatasync, file);
+}
+"""
+
+
+def test_status_and_metrics_answer_while_the_journal_waits(make_broker):
+    broker = make_broker(start=False)
+    library = broker.folder / "hang.so"
+    subprocess.run(["cc", "-shared", "-fPIC", "-xc", "-o", library, "-"], input=HANGING_SYNC, text=True, check=True)
+    broker.program = broker.folder / "wrapped"
+    broker.program.write_text(f'#!/bin/sh\nLD_PRELOAD={library} exec {BINARY} "$@"\n')
+    broker.program.chmod(0o755)
+    broker.start().queues("jobs")
+    (broker.folder / "hang").touch()
     with socket.create_connection(("127.0.0.1", broker.stomp_port)) as client:
-        # No segment for this message fits on the disk, and all later writes wait behind it.
-        client.sendall(b"CONNECT\naccept-version:1.2\nhost:a\n\n\0SEND\ndestination:/queue/jobs\npersistent:true\n\n" + b"x" * (3 << 20) + b"\0")
+        client.sendall(b"CONNECT\naccept-version:1.2\nhost:a\n\n\0SEND\ndestination:/queue/jobs\npersistent:true\n\nx\0")
         eventually(lambda: broker.api.must("GET", "status")["journal_wait_ms"] > 0, True)
         eventually(lambda: broker.metrics()["postroad_journal_wait_seconds"] > 0, True)
-        eventually(lambda: alarm(broker, "DISK_FULL") is not None, True)
-        assert [broker.api.raw("GET", path).status for path in ("/healthz", "/api/v1/queues")] == [200, 200]
-    broker.kill()
+        assert [broker.api.raw("GET", path).status for path in ("/healthz", "/api/v1/queues", "/api/v1/overview")] == [200] * 3
+        (broker.folder / "hang").unlink()
+        eventually(lambda: (broker.api.must("GET", "status")["journal_wait_ms"], broker.depth("jobs", "queues")), (0, 1))
 
 
 def test_a_budget_has_gauges_and_an_alarm_before_it_refuses(make_broker):
@@ -70,7 +99,8 @@ def test_the_cost_of_a_message_is_linear_in_its_properties(make_broker):
 
     def over_jolokia(names):
         bean = "org.apache.activemq:type=Broker,brokerName=A,destinationType=Queue,destinationName=q"
-        request = {"type": "exec", "mbean": bean, "operation": "sendTextMessage(java.util.Map,java.lang.String)", "arguments": [dict.fromkeys(names, "1"), "x"]}
+        operation = "sendTextMessage(java.util.Map,java.lang.String)"
+        request = {"type": "exec", "mbean": bean, "operation": operation, "arguments": [dict.fromkeys(names, "1"), "x"]}
         assert broker.api.raw("POST", "/api/jolokia", request).body["status"] == 200
 
     def over_mqtt(names):

@@ -283,7 +283,7 @@ impl<'a> SessionManager<'a> {
         let opened = self.session(key).map(|session| session.opened).filter(|opened| *opened != 0);
         let state = self.state();
         // It dates from its connection, so that it can't replace the state of a later one behind a broken link (NS-11).
-        let as_of = opened.unwrap_or(state.now.wall);
+        let as_of = opened.unwrap_or(state.stamp_time);
         if state.was_deleted(&user) {
             return tracing::warn!(%client, %topic, user = user_name(&user), "a will was not published: its user was deleted");
         }

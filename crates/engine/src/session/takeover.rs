@@ -174,7 +174,7 @@ impl SessionManager<'_> {
         let (client, user, heard) =
             (session.client.clone(), user_name(&session.user).to_owned(), hear(state, &session.client));
         let latest = heard.iter().map(|(_, claim)| claim.opened).fold(session.opened, WallMs::max);
-        let opened = state.now.wall.max(latest.saturating_add(1));
+        let opened = state.stamp_time.max(latest.saturating_add(1));
         let earlier = state.sessions.claims.cleaning.get(&client).filter(|claim| claim.user == user);
         let cleaned = if clean { opened } else { earlier.map_or(session.cleaned, |claim| claim.cleaned) };
         if heard.iter().any(|(_, claim)| claim.opened < cleaned) {

@@ -136,6 +136,8 @@ pub(crate) struct State {
     /// Those of clients.
     pub(crate) selectors: Tally,
     pub(crate) now: Now,
+    /// The highest time of the system clock since the start. It stamps changes whose order other brokers compare.
+    pub(crate) stamp_time: postroad_model::id::WallMs,
     /// The steps of the system clock that messages may have seen.
     pub(crate) clock_steps: Arc<ClockSteps>,
     /// The disk has no room for more: what adds to it is refused, what takes from it goes on.
@@ -218,6 +220,7 @@ impl State {
             selectors: Tally::default(),
             readers: Slots::default(),
             now: Now::default(),
+            stamp_time: 0,
             clock_steps: Arc::default(),
             disk_full: false,
             disk_room: DiskRoom::UNLIMITED,

@@ -111,11 +111,14 @@ fn an_old_way_ends_only_when_it_has_taken_what_came_while_both_were_used() {
     net.link(0, "c", 2, LinkSettings::default());
     pass(&mut net, 1);
     assert_eq!(ways(&net), 2);
-    // The joins stand still behind this publication.
+    // The joins stand still behind this publication, because it is not on the disk yet.
     let first = &mut net.brokers[0];
     let name =
         first.producer("P", ProducerTarget::Address(Address::parse("topic://t/x", None).unwrap())).unwrap();
-    let (producer, message) = (first.producers[&name].key.unwrap(), Box::new(Draft::new("1").incoming()));
+    let (producer, message) = (
+        first.producers[&name].key.unwrap(),
+        Box::new(Draft { nondurable: true, ..Draft::new("1") }.incoming()),
+    );
     first.handle(Command::Publish { producer, tag: 0, message, settled: true, txn: None });
     first.engine.set_disk_full(true);
     pass(&mut net, 10);

@@ -56,7 +56,7 @@ pub(super) fn charge_command(state: &State, spent: &mut usize, filter: &str) -> 
 
 /// Keeps a publication in place of the one that its topic has now. It keeps the sender of `of`, and the marks that say who may answer it.
 pub(crate) fn retain(broker: &mut Broker, topic: &Arc<str>, body: BodyId, facts: &Facts, of: Option<&Extra>) {
-    let stamp = network::retained::next_stamp(&broker.storage.state, topic, broker.storage.state.now.wall);
+    let stamp = network::retained::next_stamp(&broker.storage.state, topic, broker.storage.state.stamp_time);
     keep(broker, topic, (body, facts), of, stamp);
 }
 
@@ -166,7 +166,7 @@ fn purge(broker: &mut Broker, ids: &[EventId]) {
 
 /// Notes a removal for other brokers; false unless the topic belongs to the network.
 fn note_removal(storage: &mut Storage, topic: &str) -> bool {
-    let stamp = network::retained::next_stamp(&storage.state, topic, storage.state.now.wall);
+    let stamp = network::retained::next_stamp(&storage.state, topic, storage.state.stamp_time);
     stamp.inspect(|_| network::retained::note_change(storage, topic, stamp)).is_some()
 }
 

@@ -28,10 +28,10 @@ const MAX_BYTES: usize = 8 << 10;
 pub(crate) fn draft(broker: &Broker, conn: ConnId, (owner, name): (Owner, String), filter: &str) -> Register {
     let state = &broker.storage.state;
     Register {
-        stamp: state.now.wall,
+        stamp: state.stamp_time,
         life: Life::Durable,
         after: 0,
-        line: state.now.wall,
+        line: state.stamp_time,
         home: BrokerId(state.broker_id),
         owner,
         name,
@@ -309,7 +309,7 @@ pub(crate) fn end_everywhere(broker: &mut Broker, object: ObjectKey) -> bool {
     let fills = |held: &&Register| object.settings.topics.as_ref().is_some_and(|it| it.to == held.queue());
     let held = network::register_of(state, object).filter(|held| held.life != Life::Ended);
     let Some(held) = held.filter(fills).cloned() else { return false };
-    let stamp = state.now.wall.max(held.stamp.saturating_add(1));
+    let stamp = state.stamp_time.max(held.stamp.saturating_add(1));
     follow::set(
         broker,
         &held.id(),
