@@ -269,6 +269,7 @@ LOCAL_TOPIC = '[[topic]]\nname = "t/local"\nscope = "broker"\n'
         {"config_of_b": '[[channel]]\nname = "t/local"\n'},
     ],
 )
+@pytest.mark.compatibility("0.4")
 def test_a_bridge_fetches_the_publications_of_its_network_that_no_link_carries(make_broker, make_mosquitto, obstacle):
     _, b, at_a, _ = bridged_pair(make_broker, make_mosquitto(), **obstacle)
     reader = device(b.mqtt_port, "t/local")

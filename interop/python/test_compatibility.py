@@ -478,6 +478,14 @@ def two_consumers_share_a_serial_object(make):
     return first_to_receive(first=first, second=second)
 
 
+@probe("audit-resources", before="queues/orders/purge", after="queue://orders")
+def the_audit_log_names_a_purged_queue(make):
+    broker = make(config='[[user]]\nname = "root"\npassword = "p"\n[[queue]]\nname = "orders"\n')
+    broker.api.login = ("root", "p")
+    broker.api.must("POST", "queues", "orders", "purge")
+    return json.loads((broker.data / "audit.jsonl").read_text())["resource"]
+
+
 @probe("pattern-spellings", before=["marker"], after=["order", "marker"])
 def a_subscription_has_wildcards_between_dots(make):
     broker = make()
@@ -522,6 +530,8 @@ def test_each_documented_behaviour_has_a_probe():
 def is_available(row):
     """Release 0.2 has no OpenWire, no dialect, no queue wildcards, and no network subscriptions."""
     is_newer = row.startswith(("openwire-", "network-wildcards", "stomp-nack", "roaming-", "subscription-start"))
+    if row == "audit-resources" and "POSTROAD_BEFORE" in os.environ:
+        return BEFORE_VERSION >= "0.4"
     return not (is_newer and "POSTROAD_BEFORE" in os.environ and BEFORE_VERSION == "0.2")
 
 

@@ -145,7 +145,8 @@ def test_members_with_only_listeners_delete_nothing_when_the_founder_leaves(make
     other.api.must("DELETE", "members", c.shown(founder)["member"])
     eventually(lambda: len(other.api.must("GET", "members")["items"]), 2)
     eventually(lambda: "MEMBER_FILE_DIFFERS" in str(other.api.must("GET", "overview")["alarms"]), True, FAILOVER_S)
-    c.hand_over(c.members[2])
+    eventually(lambda: other.api.call("POST", "members", c.shown(c.members[2])["member"], "lead").status, 200, FAILOVER_S)
+    eventually(lambda: c.leader() is c.members[2], True, FAILOVER_S)
     assert other.show_join("j")["source"] == "c"
 
 

@@ -124,6 +124,8 @@ def test_settings_exist(settings):
     known |= {f"{name}_sum" for name in known}
     known |= set(re.findall(r"pub (\w+):", sources("api/src")))
     known |= set(re.findall(r'"(postroad_\w+)"', sources("*/src")))
+    # Names of budgets.
+    known |= set(re.findall(r'"(\w+)"', (ROOT / "crates/engine/src/manage/budgets.rs").read_text()))
     assert [(page, name) for page, name in named(r"^([a-z]+(?:_[a-z]+)+)(?:$| = )") if name not in known] == []
 
 

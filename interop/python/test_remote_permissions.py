@@ -83,8 +83,9 @@ def test_the_overview_of_the_network_has_no_name_that_another_broker_denies(make
     near, far = linked(make_broker)
     let([near, far], "all", allow=["view"])
     let([far], "hr", queue="hr.>", deny=ALL)
-    far.api.must("PATCH", "queues", "hr.in", body={"capacity": 1, "honour_capacity": True})
-    far.api.call("POST", "messages", body={"to": "hr.in"})
+    far.api.must("POST", "queues", "hr.in", "purge")
+    far.api.must("PATCH", "queues", "pay.in", body={"dead_letter_queue": "hr.in"})
+    assert far.cli("receive", "pay.in", "--count", "1", "--ack", "reject", "--user", "root", "--password", "p").returncode == 0
     eventually(lambda: "hr.in" in str(near.api.must("GET", "network")["alarms"]))
     near.api.login = ("ops", "p")
     overview = near.api.must("GET", "network")

@@ -310,7 +310,7 @@ def test_a_refusal_is_the_same_for_a_denied_name_that_does_not_exist(make_broker
 
     def call(text):
         method, path, body = json.loads(text)
-        return repr(site.api.raw(method, f"/api/v1{path}", body))
+        return re.sub(r", [^,]* ago\b", "", repr(site.api.raw(method, f"/api/v1{path}", body)))
 
     for request in every_request(site, names):
         if THEIRS in json.dumps(request):

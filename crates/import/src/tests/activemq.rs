@@ -193,7 +193,19 @@ needs_topic_permission = false
 name = "orders.eu"
 
 [[queue]]
-name = "Consumer.audit.VirtualTopic.orders""##;
+name = "Consumer.audit.VirtualTopic.orders"
+
+[[authority]]
+name = "imported-1"
+allow = ["send", "receive", "browse", "manage", "view"]
+queue = ">"
+who = "anyone"
+
+[[authority]]
+name = "imported-2"
+allow = ["send", "receive", "browse", "manage", "view"]
+topic = "SYSTEM.BASE.TOPIC"
+who = "anyone""##;
 
 #[test]
 fn a_broker_is_imported_with_everything_in_it() {

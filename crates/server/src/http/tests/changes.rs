@@ -55,7 +55,8 @@ impl Api {
         let answering = async {
             loop {
                 let call = self.calls.recv().await.unwrap();
-                let told = match *call.0 {
+                let request = if let Asked::Audited(request) = &*call.0 { request } else { &call.0 };
+                let told = match **request {
                     Asked::EnableJoin { enabled, .. } => Some(enabled),
                     _ => None,
                 };
