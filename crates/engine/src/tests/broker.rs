@@ -252,6 +252,12 @@ impl Broker {
         self.digest_of(&self.engine)
     }
 
+    /// Acts as a cluster whose oldest member reads this record level, and returns the former level.
+    pub(super) fn set_level(&mut self, level: u8) -> u8 {
+        self.engine.set_readable_level(level);
+        std::mem::replace(&mut self.engine.broker.storage.state.level, level)
+    }
+
     /// The digest of an engine whose messages lie in this broker's journal.
     pub(super) fn digest_of(&self, engine: &Engine) -> u64 {
         engine.digest(&mut |wanted| Some(body_at(&self.synced, wanted.place, wanted.length)))

@@ -111,19 +111,17 @@ fn an_old_way_ends_only_when_it_has_taken_what_came_while_both_were_used() {
     net.link(0, "c", 2, LinkSettings::default());
     pass(&mut net, 1);
     assert_eq!(ways(&net), 2);
-    // The joins stand still behind this publication, because it is not on the disk yet.
+    // The joins stand still behind this publication.
     let first = &mut net.brokers[0];
     let name =
         first.producer("P", ProducerTarget::Address(Address::parse("topic://t/x", None).unwrap())).unwrap();
-    let (producer, message) = (
-        first.producers[&name].key.unwrap(),
-        Box::new(Draft { nondurable: true, ..Draft::new("1") }.incoming()),
-    );
+    let (producer, message) = (first.producers[&name].key.unwrap(), Box::new(Draft::new("1").incoming()));
     first.handle(Command::Publish { producer, tag: 0, message, settled: true, txn: None });
-    first.engine.set_disk_full(true);
+    first.engine.set_lacks_voters(true);
     pass(&mut net, 10);
     assert_eq!(ways(&net), 2);
-    at(&mut net, 0, "disk free");
+    net.brokers[0].engine.set_lacks_voters(false);
+    at(&mut net, 0, "disk full\ndisk free");
     pass(&mut net, 70);
     assert_eq!(ways(&net), 1);
     at(&mut net, 2, "got S = 1");

@@ -124,7 +124,7 @@ fn a_broker_that_has_missed_a_rename_and_a_replacement_learns_the_new_name_from_
 fn a_broker_without_rosters_passes_repeated_publications_on() {
     let mut net = Network::new(&["a", "b", "c"]);
     // As in a cluster with a member of an earlier release.
-    net.brokers[1].engine.broker.storage.state.level = 1;
+    net.brokers[1].set_level(1);
     net.link(0, "b", 1, LinkSettings::default());
     net.link(1, "c", 2, LinkSettings::default());
     at(&mut net, 2, SUBSCRIBE);

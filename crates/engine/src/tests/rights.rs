@@ -81,9 +81,9 @@ fn an_old_token_does_not_bring_back_its_groups() {
     broker.crash();
     secure(&mut broker);
     // Beside a member of 0.3, all tokens of a user share their groups.
-    let level = std::mem::replace(&mut broker.engine.broker.storage.state.level, 2);
+    let level = broker.set_level(2);
     assert!(!token(&mut broker, "admin", 2) && token(&mut broker, "shops", 3));
-    broker.engine.broker.storage.state.level = level;
+    broker.set_level(level);
     assert!(token(&mut broker, "admin", 2));
     assert_eq!(groups_of(&mut broker, "oauth:olga"), ["shops"]);
 }
@@ -98,7 +98,7 @@ fn groups_end_with_the_settings_that_gave_them() {
     }
     broker.ask(Request::SetCompanySources([("ldap:".to_owned(), vec!["ops".to_owned()])].into())).unwrap();
     assert_eq!(users.map(|user| groups_of(&mut broker, user).join(" ")), ["admin ops", "former", ""]);
-    broker.engine.broker.storage.state.level = 1;
+    broker.set_level(1);
     assert_eq!(admit(&mut broker, "ldap:new", &[]).unwrap_err().code, Code::NotSupported);
 }
 
@@ -110,10 +110,10 @@ fn a_bridge_may_do_everything_and_needs_members_that_know_bridges() {
         let bridge = r#"{"bridge": {"address": ["amqp://far"], "send": [{"from": "topic://t"}]}}"#;
         Request::PutDefinition { name: "far".into(), definition: serde_json::from_str(bridge).unwrap() }
     };
-    let level = std::mem::replace(&mut broker.engine.broker.storage.state.level, 1);
+    let level = broker.set_level(1);
     assert_eq!(broker.ask(put()).unwrap_err().code, Code::NotSupported);
     assert_eq!(broker.engine.status().named_objects, 0);
-    broker.engine.broker.storage.state.level = level;
+    broker.set_level(level);
     broker.ask(put()).unwrap();
     let state = broker.engine.state();
     assert_eq!(state.objects.len(), 1);

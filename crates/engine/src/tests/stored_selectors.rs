@@ -75,14 +75,14 @@ fn new_syntax_is_stored_only_when_all_members_read_it() {
             &mut broker,
             "channel c\nqueue q\nqueue other\njoin c->q\nobject c::shared type=shared",
         );
-        let level = std::mem::replace(&mut broker.engine.broker.storage.state.level, 1);
+        let level = broker.set_level(1);
         assert_eq!(
             attempted(&mut broker, &format!("{line}{SELECTOR}")).unwrap_err().code,
             Code::NotSupported,
             "{line}"
         );
         attempted(&mut broker, &format!("consume B q selector={SELECTOR}")).unwrap();
-        broker.engine.broker.storage.state.level = level;
+        broker.set_level(level);
         continue_with(&mut broker, &format!("{line}{SELECTOR}"));
     }
 }

@@ -174,7 +174,7 @@ fn the_default_stream_is_there_without_set_up() {
 fn options_that_a_member_would_lose_are_not_recorded() {
     for (level, expected) in [(1, (false, None)), (2, (true, Some(true)))] {
         let mut broker = check("queue R");
-        broker.engine.broker.storage.state.level = level;
+        broker.set_level(level);
         let register =
             "command SYSTEM.BROKER.CONTROL.QUEUE RegSub Topic=a QName=R RegOpt=Pers RegOpt=InformIfRet";
         attempt(&mut broker, register);

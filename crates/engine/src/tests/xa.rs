@@ -199,7 +199,7 @@ fn new_patterns_with_dots_wait_until_all_members_know_them() {
     let mut broker = Broker::new();
     let stored = Definition::Authority(AuthoritySettings { own: true, ..entry("", "A.>", Right::Send) });
     broker.ask(put("OLD", stored.clone())).unwrap();
-    broker.engine.broker.storage.state.level = 1;
+    broker.set_level(1);
     broker.ask(put("OLD", stored.clone())).unwrap();
     assert_eq!(broker.ask(put("NEW", stored)).unwrap_err().code, Code::NotSupported);
     let link =
