@@ -404,16 +404,17 @@ fn a_group_on_disk_keeps_its_order_while_a_claim_is_slow() {
     play(
         &mut net,
         "ab: queue jobs
-         b: consume B jobs credit=0
-         a: publish jobs 1{group=g} 2{group=g}
-         b: stored jobs = 1 2
+         b: consume B jobs credit=1
+         a: publish jobs 1..3{group=g}
+         b: got B = 1; ack B 1
          a: consume A jobs credit=0
-         pass 1",
+         pass 1
+         b: stored jobs = 2 3",
     );
     (net.stalled, net.is_mute) = (Some(0), true);
-    play(&mut net, "b: close B\npass 4\na: publish jobs 3{group=g}");
+    play(&mut net, "b: close B\npass 4\na: publish jobs 4{group=g}");
     net.stalled = None;
-    play(&mut net, "pass 2\na: credit A 3\npass 2\na: got A = 1..3");
+    play(&mut net, "pass 2\na: credit A 3\npass 2\na: got A = 2..4");
 }
 
 /// A line in which only `a` defines the exclusive queue `jobs`.
