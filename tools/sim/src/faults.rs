@@ -76,6 +76,7 @@ fn fill(world: &mut World) {
 pub(crate) fn jump(world: &mut World) {
     let by = world.random.range(1, 20_000);
     let back = world.random.one_in(2);
+    world.jumped += by;
     world.now.wall = if back { world.now.wall.saturating_sub(by) } else { world.now.wall + by };
     world.note(|| format!("the wall clock jumps {} by {by} ms", if back { "back" } else { "ahead" }));
 }

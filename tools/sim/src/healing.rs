@@ -53,7 +53,7 @@ pub fn heal(world: &mut World) -> Result<(), Violation> {
     drain(world)?;
     world.disk_idle()?;
     let (Some(mut broker), now) = (world.broker.take(), world.now) else { return Ok(()) };
-    let result = recovery::check_state(&mut broker, &world.ledger, now);
+    let result = recovery::check_state(&mut broker, &world.ledger, now, world.jumped);
     world.broker = Some(broker);
     result?;
     if world.transactions {

@@ -89,7 +89,7 @@ impl World {
         // Before its first own step, it is exactly what was read back.
         let (Some(mut broker), ledger) = (self.broker.take(), &self.ledger) else { return Ok(()) };
         if self.lives > 1 {
-            recovery::check_state(&mut broker, ledger, now)?;
+            recovery::check_state(&mut broker, ledger, now, self.jumped)?;
         }
         self.broker = Some(broker);
         self.after_turn()

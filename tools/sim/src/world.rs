@@ -100,6 +100,8 @@ pub struct World {
     pub(crate) shelf: Vec<Folder>,
     /// The time inside the engine.
     pub(crate) latest: EngineTime,
+    /// The sum of the lengths of the wall clock's jumps, in milliseconds.
+    pub(crate) jumped: u64,
     /// The payloads of all steps that may be on disk.
     pub(crate) written: Vec<Vec<u8>>,
     /// Steps that were there before this life.
@@ -170,6 +172,7 @@ impl World {
             cluster: None,
             shelf: Vec::new(),
             latest: EngineTime::default(),
+            jumped: 0,
             written: Vec::new(),
             before: 0,
             checkpoints: Checkpoints::new(),

@@ -78,7 +78,7 @@ pub fn hash(bytes: &[u8]) -> u64 {
 ///
 /// # Errors
 /// The difference.
-pub fn check_state(broker: &mut Broker, ledger: &Ledger, now: Now) -> Result<(), Violation> {
+pub fn check_state(broker: &mut Broker, ledger: &Ledger, now: Now, jumped: u64) -> Result<(), Violation> {
     let problem = |text: String| Violation::new("state", text);
     for store in ledger.stores.values() {
         let Some(items) = browse(broker, ledger, store, now) else {
@@ -122,12 +122,13 @@ pub fn check_state(broker: &mut Broker, ledger: &Ledger, now: Now) -> Result<(),
             }
         }
     }
-    check_waiting(broker, ledger, now)?;
+    check_waiting(broker, ledger, now, jumped)?;
     check_positions(broker, ledger, now)
 }
 
-/// What waits for its delivery time on disk is listed, and nothing else that was to be on disk.
-fn check_waiting(broker: &mut Broker, ledger: &Ledger, now: Now) -> Result<(), Violation> {
+/// What waits for its delivery time on disk is listed, and nothing else that was to be on disk. A delay keeps its length, so its
+/// time may have moved by the milliseconds that the clock has `jumped`.
+fn check_waiting(broker: &mut Broker, ledger: &Ledger, now: Now, jumped: u64) -> Result<(), Violation> {
     for store in ledger.stores.values().filter(|store| store.backlog_of().is_none()) {
         let kind = if store.queue().is_some() { StoreKind::Queue } else { StoreKind::Channel };
         let (mut shown, mut after) = (BTreeMap::new(), None);
@@ -152,7 +153,10 @@ fn check_waiting(broker: &mut Broker, ledger: &Ledger, now: Now) -> Result<(), V
         }
         let known = store.waiting.iter().map(|(&number, w)| (number, (w.due, format!("m{}", w.number))));
         let known: BTreeMap<_, _> = known.collect();
-        if shown != known {
+        let is_shown = |(number, (due, id)): (&u64, &(u64, String))| {
+            shown.get(number).is_some_and(|(time, shown_id)| shown_id == id && time.abs_diff(*due) <= jumped)
+        };
+        if shown.len() != known.len() || !known.iter().all(is_shown) {
             let text = format!("'{}' shows {shown:?} as waiting, the records say {known:?}", store.name);
             return Err(Violation::new("state", text));
         }
