@@ -16,7 +16,7 @@ const MOST_RUNS: usize = 4_096;
 /// The most periods between steps. Older ones are merged.
 const MOST_PERIODS: usize = 32;
 
-/// What a stored deadline stands for.
+/// The kind of a stored deadline: a duration, or an absolute time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Basis {
     /// It moves with each step of the clock.

@@ -20,7 +20,7 @@ const UNIT_PART: u64 = 16;
 const PIECE: u64 = 256 << 10;
 /// With enough free space, a segment is sparse when it is so many times as large as its live messages.
 const SPARSE: u64 = 3;
-/// So many sparse segments are then left as they are.
+/// The number of sparse segments that are not worth a compaction.
 const FEW: u64 = 4;
 
 /// The disks of the other members of a cluster. They write all that the leader rewrites, and free nothing before its checkpoint.

@@ -147,7 +147,7 @@ impl State {
         shifted(event.expires, self.clock_steps.shift(event.arrived))
     }
 
-    /// What the expiry that was computed for a message stands for.
+    /// The basis of the expiry that was computed for a message.
     #[inline]
     pub(crate) fn expiry_basis(&self, body: BodyId, expires: WallMs) -> Basis {
         if expires == 0 {

@@ -14,7 +14,7 @@ use postroad_testkit::proves;
 const UNUSED_MS: u64 = 4_000;
 const MIN_AGE_MS: u64 = 120_000;
 
-/// What a client creates at the last broker, what is then sent at the first one, and what the client does before it disappears.
+/// The scripts for each kind of client: its set-up at the last broker, the sends at the first one, and its last actions.
 /// `#` is a number that no other client has.
 const KINDS: [[&str; 3]; 10] = [
     ["consume C# q# conn=c# credit=5", "publish q# m by=p#", "got C# = m\nack C# m"],
@@ -89,7 +89,7 @@ fn abandon(net: &mut Network, kind: usize, number: u64) {
     net.settle();
 }
 
-/// What each broker keeps after `each` clients of every kind: counts of its state, and the bytes of its checkpoint.
+/// The counts of each broker's state, and the bytes of its checkpoint, after `each` clients of every kind.
 fn left_after(brokers: usize, each: u64) -> Vec<([u64; 8], usize)> {
     let mut net = network(brokers);
     let mut clients: Vec<_> =

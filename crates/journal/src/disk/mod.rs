@@ -79,7 +79,7 @@ pub trait Disk: fmt::Debug + Send + Sync {
     /// Bytes that are free for new files, if that is known.
     ///
     /// # Errors
-    /// What the system says.
+    /// The error of the operating system.
     fn free_space(&self) -> io::Result<Option<u64>> {
         Ok(None)
     }
