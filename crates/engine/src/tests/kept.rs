@@ -49,6 +49,24 @@ fn view_of(answer: Response) -> RetirementView {
 }
 
 #[test]
+fn non_persistent_publications_in_flight_keep_their_order_when_the_peer_crashes() {
+    for names in [&["a", "b"][..], &["a", "b", "c"]] {
+        let (mut net, last) = (row(names), names.len() - 1);
+        at(&mut net, last, SUBSCRIBE);
+        pass(&mut net, 2);
+        net.crash(1);
+        at(&mut net, 0, "publish topic://t/x 1{mem} 2 3{mem}");
+        net.cut();
+        at(&mut net, 0, "publish topic://t/x 4{mem} 5");
+        pass(&mut net, 60);
+        if last == 1 {
+            at(&mut net, last, SUBSCRIBE);
+        }
+        at(&mut net, last, "got S = 1 2 3 4 5");
+    }
+}
+
+#[test]
 fn a_replaced_broker_gets_for_its_own_subscriber_what_it_has_passed_on_before() {
     for crashes in [false, true] {
         let mut net = row(&["a", "b", "c"]);

@@ -7,6 +7,7 @@
 
 use crate::broker::Broker;
 use crate::channel::fanout::TOPICS;
+use crate::channel::reader::Who;
 use crate::ingest::event::Facts;
 use crate::join::Join;
 use crate::link::flow::sender;
@@ -120,6 +121,17 @@ pub(crate) fn is_wanted_at(state: &State, broker: BrokerId, event: &StoredEvent)
         return false;
     };
     state.fanout.filters.has(&state.topics.abroad.inward(topic), &join.reader)
+}
+
+/// Whether an event of a transmission queue is a publication that the roster of any broker wants.
+pub(crate) fn is_kept(state: &State, queue: StoreKey, id: EventId) -> bool {
+    let store = state.store(queue).filter(|store| distant::is_queue_of_publications(&store.name));
+    let Some(topic) = store.and_then(|store| topic_of(store.log.get(id)?.event())) else { return false };
+    let mut readers = Vec::new();
+    state.fanout.filters.matches(&state.topics.abroad.inward(topic), &mut readers);
+    readers.into_iter().any(|reader| {
+        matches!(state.readers[reader].who, Who::Join(join) if state.joins[&join].keeps_for.is_some())
+    })
 }
 
 /// The ids of all events of a queue.

@@ -16,6 +16,7 @@ use crate::state::inherit::POLICY_LEVEL;
 use crate::state::{LinkKey, State};
 use crate::storage::Storage;
 use crate::store::Store;
+use crate::topic::kept;
 use postroad_model::compatibility::Behaviour;
 use postroad_model::definition::{CreditMode, Definition, Noun, OnRegress};
 use postroad_model::id::{EventId, FlowKey, StoreKey};
@@ -186,7 +187,9 @@ fn flow_attached(engine: &mut Engine, key: FlowKey, conn: ConnId, answer: FlowAn
     let mut gone: Vec<EventId> = flow.given.iter().filter(has).map(|given| given.event).collect();
     // Messages that were not on disk and went to an earlier start of the neighbour may have been consumed there:
     // they are not sent again. A crash may lose them, and nothing is ever doubled.
-    let lost = |given: &&Given| is_new_start && !is_foreign && !given.durable && !has(given);
+    // Publications for durable subscribers are the exception: their entry broker would resend them behind later ones.
+    let is_lost = |given: &Given| !given.durable && !kept::is_kept(engine.state(), queue, given.event);
+    let lost = |given: &&Given| is_new_start && !is_foreign && !has(given) && is_lost(given);
     let before = gone.len();
     gone.extend(flow.given.iter().filter(lost).map(|given| given.event));
     if gone.len() > before {
