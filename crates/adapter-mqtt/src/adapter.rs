@@ -61,6 +61,7 @@ pub struct Adapter {
     unfinished: Share,
     /// Bytes of a packet that has come in part.
     partial: usize,
+    needs_tcp_ack: bool,
     pub(crate) out: Outbox,
     pub(crate) publishing: Publishing,
     pub(crate) delivering: Delivering,
@@ -81,6 +82,7 @@ impl Adapter {
             patience: config.open_timeout_ms,
             unfinished: Share::of(&config.unfinished),
             partial: 0,
+            needs_tcp_ack: false,
             config,
             peer_address,
             version: Version::default(),
@@ -320,6 +322,11 @@ impl ProtocolAdapter for Adapter {
             match decode(bytes, self.version, limit) {
                 Ok(Some(packet)) => {
                     self.count_packet(&packet);
+                    self.needs_tcp_ack = match &packet {
+                        Packet::Publish(publish) => publish.qos == QoS::AtMostOnce,
+                        Packet::Ack(ack) => matches!(ack.kind, AckKind::PubAck | AckKind::PubComp),
+                        _ => false,
+                    };
                     self.packet(packet, commands);
                 }
                 Ok(None) => break,
@@ -390,6 +397,10 @@ impl ProtocolAdapter for Adapter {
         self.config.traffic.sent.bytes.add(out.len() - before);
         self.advisories.iter_mut().for_each(|it| it.note_waiting(out.len() + self.out.len()));
         self.outgoing.polled(self.delivering.held_bytes() + self.out.len() as u64);
+    }
+
+    fn needs_tcp_ack(&self) -> bool {
+        self.needs_tcp_ack
     }
 
     fn is_clogged(&self) -> bool {

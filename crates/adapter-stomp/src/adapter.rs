@@ -106,6 +106,7 @@ pub struct Adapter {
     /// Bytes behind those. Small frames lie side by side, so that one write takes many.
     pub(crate) tail: BytesMut,
     pause: Option<Pause>,
+    needs_tcp_ack: bool,
     /// Bytes of them that are no messages.
     answers: usize,
     pub(crate) sending: Sending,
@@ -150,6 +151,7 @@ impl Adapter {
             receipts: Receipts::default(),
             outgoing: Outgoing::default(),
             pause: None,
+            needs_tcp_ack: false,
             answers: 0,
         }
     }
@@ -310,6 +312,7 @@ impl ProtocolAdapter for Adapter {
             match self.decoder.decode(bytes, self.version, limit) {
                 Ok(Some(frame)) if self.stage.is_known() => {
                     self.pause = None;
+                    self.needs_tcp_ack = frame.header("receipt").is_none();
                     self.waiting.push_back(frame);
                     self.proceed(commands);
                 }
@@ -394,6 +397,10 @@ impl ProtocolAdapter for Adapter {
         out.push(std::mem::take(&mut self.tail).freeze());
         self.subscriptions.advisories.note_waiting(out.len());
         self.outgoing.polled(0);
+    }
+
+    fn needs_tcp_ack(&self) -> bool {
+        self.needs_tcp_ack
     }
 
     fn is_clogged(&self) -> bool {

@@ -93,6 +93,12 @@ pub trait ProtocolAdapter: std::fmt::Debug + Send {
     /// Whether so much waits that nothing more should be read from the peer.
     fn is_clogged(&self) -> bool;
 
+    /// Whether the latest input ended with a frame that gets no reply. A client that uses Nagle's algorithm would hold its next
+    /// frame back until the delayed TCP acknowledgement, so that is sent at once. Only MQTT and STOMP have such clients.
+    fn needs_tcp_ack(&self) -> bool {
+        false
+    }
+
     /// The peer lives, although there is no input.
     fn note_life(&mut self, now_ms: u64);
 

@@ -450,6 +450,9 @@ impl<S: Stream> Connection<S> {
                 let full = self.input.len() == self.input.capacity();
                 self.received = self.stream.received();
                 self.adapter.input(self.place.threads.clock.mono(), &mut self.input, &mut self.commands);
+                if !full && self.adapter.needs_tcp_ack() {
+                    self.stream.acknowledge()?;
+                }
                 Ok(if full { Read::Part } else { Read::All(read) })
             }
             Poll::Ready(Err(error)) => Err(error),

@@ -35,6 +35,18 @@ pub(crate) trait Stream {
     fn received(&self) -> u64 {
         0
     }
+
+    /// The TCP socket below the stream.
+    fn tcp(&self) -> Option<&TcpStream>;
+
+    /// Sends the TCP acknowledgement of what was read now, and not up to 40 ms later. Only Linux has the option.
+    fn acknowledge(&self) -> io::Result<()> {
+        match self.tcp() {
+            #[cfg(target_os = "linux")]
+            Some(socket) => socket2::SockRef::from(socket).set_tcp_quickack(true),
+            _ => Ok(()),
+        }
+    }
 }
 
 /// A stream whose socket can be taken out, to be served by another thread.
@@ -50,6 +62,10 @@ impl Movable for Option<TcpStream> {
 }
 
 impl Stream for Option<TcpStream> {
+    fn tcp(&self) -> Option<&TcpStream> {
+        self.as_ref()
+    }
+
     fn poll_readable(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         present(self)?.poll_readable(context)
     }
@@ -73,6 +89,10 @@ pub(super) fn present(socket: &mut Option<TcpStream>) -> io::Result<&mut TcpStre
 }
 
 impl Stream for TcpStream {
+    fn tcp(&self) -> Option<&TcpStream> {
+        Some(self)
+    }
+
     fn poll_readable(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         self.poll_read_ready(context)
     }

@@ -165,6 +165,10 @@ impl Movable for Tls {
 }
 
 impl Stream for Tls {
+    fn tcp(&self) -> Option<&TcpStream> {
+        self.get_ref().0.tcp.as_ref()
+    }
+
     fn poll_readable(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         decrypted(self, context).map_ok(|_| ())
     }

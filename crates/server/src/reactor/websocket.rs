@@ -191,6 +191,10 @@ fn io_error(error: Error) -> io::Error {
 }
 
 impl Stream for WebSocket {
+    fn tcp(&self) -> Option<&tokio::net::TcpStream> {
+        self.socket.get_ref().wire.socket()
+    }
+
     fn poll_readable(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         while self.incoming.is_empty() && !self.ended && !self.has_answered {
             match ready!(Pin::new(&mut self.socket).poll_next(context)) {

@@ -21,7 +21,7 @@ const AHEAD: usize = 4 * 1024;
 /// A connection on which no message is longer than [`PIECE`].
 #[derive(Debug)]
 pub(crate) struct Pieces {
-    wire: Wire,
+    pub(crate) wire: Wire,
     /// Text counts as bytes: a piece may end within a character.
     takes_text: bool,
     /// Bytes that were read ahead.
