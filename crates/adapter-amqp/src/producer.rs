@@ -170,6 +170,12 @@ fn wants_to_be_heard(properties: Option<&Fields>) -> Result<bool, AmqpError> {
     }
 }
 
+/// The parsed message, moved straight into its box. A refused one is read again, because it may only have a schedule.
+#[inline]
+fn boxed(parsed: Result<Incoming, Refusal>, sent: &[u8]) -> Result<Box<Incoming>, Refusal> {
+    parsed.map(Box::new).or_else(|refusal| schedule::read_again(sent, refusal).map(Box::new))
+}
+
 impl Adapter {
     /// The client attaches to send.
     pub(crate) fn attach_producer(
@@ -192,7 +198,7 @@ impl Adapter {
                 let link = self
                     .links
                     .insert(Link { keeps_node, ..Link::new(id, session, End::Producer(Box::new(producer))) });
-                commands.push(Command::OpenProducer { conn: self.conn, link, target });
+                commands.push(Command::OpenProducer { conn: self.conn, link, target: Box::new(target) });
             }
             Err(error) => self.refuse(id, error),
         }
@@ -248,11 +254,8 @@ impl Adapter {
         let parsed = match taken {
             Taken::Part => return,
             Taken::Large => return self.tell_credit(no),
-            Taken::Whole(None) => Incoming::parse(&piece.payload)
-                .or_else(|refusal| schedule::read_again(&piece.payload, refusal)),
-            Taken::Whole(Some(own)) => {
-                Incoming::parse_owned(&own).or_else(|refusal| schedule::read_again(&own, refusal))
-            }
+            Taken::Whole(None) => boxed(Incoming::parse(&piece.payload), &piece.payload),
+            Taken::Whole(Some(own)) => boxed(Incoming::parse_owned(&own), &own),
             Taken::Refused(error) => return self.refuse_message(no, piece, txn, error, commands),
             Taken::TooLarge(error) => {
                 self.report_rejected(&error);
@@ -261,7 +264,7 @@ impl Adapter {
             }
         };
         let mut message = match parsed {
-            Ok(message) => Box::new(message),
+            Ok(message) => message,
             Err(refusal) => return self.refuse_message(no, piece, txn, amqp_error(&refusal), commands),
         };
         let to = if is_relayed { self.destinations(no, &mut message) } else { Ok(Vec::new()) };

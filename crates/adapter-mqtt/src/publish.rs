@@ -61,7 +61,11 @@ impl Publishing {
 
     /// Asks for a producer. The client is told that it is connected when that is there: it may publish, and leave at once.
     pub(crate) fn open(conn: ConnId, commands: &mut Vec<Command>) {
-        commands.push(Command::OpenProducer { conn, link: Self::LINK, target: ProducerTarget::PerMessage });
+        commands.push(Command::OpenProducer {
+            conn,
+            link: Self::LINK,
+            target: Box::new(ProducerTarget::PerMessage),
+        });
     }
 
     pub(crate) const fn opened(&mut self, producer: ProducerKey, credit: u64) {

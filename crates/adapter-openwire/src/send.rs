@@ -150,7 +150,11 @@ impl Adapter {
         let link = self.next_link()?;
         self.sending.relay = link;
         self.sending.outlets.insert(link, Outlet::default());
-        commands.push(Command::OpenProducer { conn: self.conn, link, target: ProducerTarget::PerMessage });
+        commands.push(Command::OpenProducer {
+            conn: self.conn,
+            link,
+            target: Box::new(ProducerTarget::PerMessage),
+        });
         Ok(())
     }
 
@@ -198,7 +202,7 @@ impl Adapter {
             commands.push(Command::OpenProducer {
                 conn: self.conn,
                 link,
-                target: ProducerTarget::Address(address),
+                target: Box::new(ProducerTarget::Address(address)),
             });
         }
         let progress = if producer.outlet.is_some() { Progress::Asked } else { Progress::Done };

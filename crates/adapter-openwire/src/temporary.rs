@@ -60,7 +60,7 @@ impl Adapter {
         };
         let link = self.next_link()?;
         self.temporaries.asked.insert(link, (destination.clone(), info.head.into()));
-        commands.push(Command::OpenProducer { conn: self.conn, link, target });
+        commands.push(Command::OpenProducer { conn: self.conn, link, target: Box::new(target) });
         Ok(Progress::Asked)
     }
 

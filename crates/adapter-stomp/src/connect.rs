@@ -135,7 +135,7 @@ impl Adapter {
         };
         commands.push(Command::Connect { conn: self.conn, client });
         let (conn, link, target) = (self.conn, Sending::LINK, ProducerTarget::PerMessage);
-        commands.push(Command::OpenProducer { conn, link, target });
+        commands.push(Command::OpenProducer { conn, link, target: Box::new(target) });
         self.stage = Stage::Opening;
     }
 

@@ -114,7 +114,7 @@ impl Adapter {
             ..TemporaryNode::default()
         };
         let (link, target) = (self.subscriptions.next_link(), ProducerTarget::Temporary(node));
-        commands.push(Command::OpenProducer { conn: self.conn, link, target });
+        commands.push(Command::OpenProducer { conn: self.conn, link, target: Box::new(target) });
         true
     }
 }

@@ -166,7 +166,7 @@ impl Inflow {
             self.store_position(None, cx);
         }
         cx.ask(BridgeRequest::LoadPosition { link, key: self.inlet.key.clone() });
-        cx.commands.push(Command::OpenProducer { conn: cx.conn, link, target });
+        cx.commands.push(Command::OpenProducer { conn: cx.conn, link, target: Box::new(target) });
     }
 
     pub(crate) const fn opened(&mut self, producer: ProducerKey, credit: u64) {

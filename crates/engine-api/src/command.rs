@@ -530,6 +530,9 @@ pub enum FlowEvent {
     },
 }
 
+// Each message moves a command several times, and a larger value is moved by a call of `memcpy`. Box the fields of a large variant.
+const _: () = assert!(size_of::<Command>() <= 128);
+
 /// One thing that happened outside. Each is answered by effects; nothing is answered before it is durable.
 #[derive(Clone, Debug)]
 pub enum Command {
@@ -593,7 +596,7 @@ pub enum Command {
         /// Under which number.
         link: LinkNo,
         /// Where it sends.
-        target: ProducerTarget,
+        target: Box<ProducerTarget>,
     },
     /// A producer sent a whole message. Answer: `Published`, unless it was settled.
     Publish {

@@ -167,7 +167,7 @@ impl Bench {
 
     fn producer(&mut self, address: &str) -> ProducerKey {
         let (link, target) = (self.link(), ProducerTarget::Address(parse(address)));
-        self.engine.handle(NOW, Command::OpenProducer { conn: CONN, link, target });
+        self.engine.handle(NOW, Command::OpenProducer { conn: CONN, link, target: Box::new(target) });
         self.work();
         let opened = self.out.effects.iter().find_map(|(_, effect)| match effect {
             Effect::ProducerOpened { producer, .. } => Some(*producer),

@@ -30,7 +30,7 @@ impl Crowd {
         let conn = broker.connect(1);
         broker.engine.handle(
             broker.now,
-            Command::OpenProducer { conn, link: LinkNo(0), target: ProducerTarget::PerMessage },
+            Command::OpenProducer { conn, link: LinkNo(0), target: Box::new(ProducerTarget::PerMessage) },
         );
         broker.engine.flush().unwrap();
         let mut opened = None;

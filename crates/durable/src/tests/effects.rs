@@ -9,7 +9,9 @@ use postroad_model::address::Address;
 fn refused_link(broker: &mut Broker, conn: postroad_engine::ConnId) {
     // An address that is none is refused at once: an effect that waits for nothing.
     let target = ProducerTarget::Address(Address::parse("nowhere", None).unwrap());
-    broker.engine.handle(broker.now, Command::OpenProducer { conn, link: LinkNo(9), target });
+    broker
+        .engine
+        .handle(broker.now, Command::OpenProducer { conn, link: LinkNo(9), target: Box::new(target) });
 }
 
 #[test]

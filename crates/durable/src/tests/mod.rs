@@ -149,7 +149,8 @@ impl Broker {
     fn producer(&mut self, route: u32, queue: &str) -> (ConnId, ProducerKey) {
         let conn = self.connect(route);
         let target = ProducerTarget::Address(Address::parse(queue, None).unwrap());
-        self.engine.handle(self.now, Command::OpenProducer { conn, link: LinkNo(0), target });
+        self.engine
+            .handle(self.now, Command::OpenProducer { conn, link: LinkNo(0), target: Box::new(target) });
         self.engine.flush().unwrap();
         let mut key = None;
         self.settle_seeing(|effect| {

@@ -143,7 +143,7 @@ impl Site {
     pub(super) fn producer(&mut self, at: usize, address: &str) -> (ConnId, ProducerKey) {
         let conn = self.nodes[at].broker.connect(1);
         let target = ProducerTarget::Address(Address::parse(address, None).unwrap());
-        self.tell(at, Command::OpenProducer { conn, link: LinkNo(0), target });
+        self.tell(at, Command::OpenProducer { conn, link: LinkNo(0), target: Box::new(target) });
         self.wait(at, |effect| match effect {
             Effect::ProducerOpened { producer, .. } => Some((conn, producer)),
             _ => None,

@@ -525,15 +525,15 @@ impl State {
 
     /// Refuses a message whose reports would go where its sender may not send: the broker would copy it there for him. One that
     /// asks for none is marked, so that nobody returns it there.
-    pub(crate) fn reports_for(
+    pub(crate) fn reports_for<'a>(
         &self,
-        user: &str,
+        user: impl FnOnce() -> &'a str,
         asked: ReportOptions,
         message: &Message,
     ) -> Result<ReportOptions, Refusal> {
-        if message.reply_to().is_none() || self.person(user).is_none() {
-            return Ok(asked);
-        }
+        // Most messages have no reply-to address, and save the look-up of their sender.
+        let user = message.reply_to().map(|_| user()).filter(|user| self.person(user).is_some());
+        let Some(user) = user else { return Ok(asked) };
         let Some(subject) = self.subject_of_reply(message) else { return Ok(asked) };
         if asked.needs_reply_to() {
             return self.check_right(user, Right::Send, &subject).map(|()| asked);

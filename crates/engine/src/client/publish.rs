@@ -152,7 +152,7 @@ impl Broker {
         message: &Incoming,
     ) -> Result<(), Refusal> {
         let asked = options.report.unwrap_or(message.report);
-        let report = self.storage.state.reports_for(self.user_of(conn), asked, &message.message)?;
+        let report = self.storage.state.reports_for(|| self.user_of(conn), asked, &message.message)?;
         if report != asked {
             options.report = Some(report);
         }

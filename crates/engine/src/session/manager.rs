@@ -292,7 +292,7 @@ impl<'a> SessionManager<'a> {
             return tracing::warn!(%client, %topic, error = %refusal, "will message not published");
         }
         let allowed = settings::topic_to_publish(state, &topic).map(|place| place.label(&mut message));
-        let report = state.reports_for(&user, ReportOptions::default(), &message).unwrap_or_default();
+        let report = state.reports_for(|| &user, ReportOptions::default(), &message).unwrap_or_default();
         let expires = if ttl_ms == 0 { 0 } else { state.now.wall.saturating_add(ttl_ms) };
         let facts = Facts { durable, priority: 4, expires, stays_on_disk: false };
         let publisher = Extra::publisher_of(state.knows_users().then_some(user.as_str()), None);

@@ -682,7 +682,7 @@ impl Broker {
         let conn = self.conn(client);
         let link = u32::try_from(self.number()).unwrap();
         self.producers.insert(name.clone(), Producer { conn, link, ..Producer::default() });
-        self.send(Command::OpenProducer { conn: ConnId(conn), link: LinkNo(link), target });
+        self.send(Command::OpenProducer { conn: ConnId(conn), link: LinkNo(link), target: Box::new(target) });
         match self.producers[&name].ended.clone() {
             Some(refusal) => Err(refusal),
             None => Ok(name),

@@ -307,7 +307,11 @@ fn a_forged_user_id_is_refused_before_it_can_become_a_dead_letter() {
     broker
         .producers
         .insert("p".into(), super::broker::Producer { conn: conn.0, link: 1, ..Default::default() });
-    broker.send(Command::OpenProducer { conn, link: LinkNo(1), target: ProducerTarget::PerMessage });
+    broker.send(Command::OpenProducer {
+        conn,
+        link: LinkNo(1),
+        target: Box::new(ProducerTarget::PerMessage),
+    });
     for (user, to, code) in [
         ("jo", "w.a", None),
         ("al", "w.a", Some(Code::NotAuthorized)),

@@ -170,7 +170,7 @@ fn temporary_queues_without_end_cost_no_memory() {
     for number in 0..1_000 {
         let link = LinkNo(number);
         let target = ProducerTarget::Temporary(private(Lifetime::OnClose));
-        broker.send(Command::OpenProducer { conn, link, target });
+        broker.send(Command::OpenProducer { conn, link, target: Box::new(target) });
         most = most.max(broker.engine.broker.storage.state.stores.next_key().0);
         let producer = broker.engine.broker.clients.conns[&conn].producers.first().copied().unwrap();
         broker.send(Command::CloseProducer { producer });
@@ -192,7 +192,7 @@ fn a_queue_that_gets_the_number_of_a_channel_is_none() {
     let close = Command::CloseConsumer { consumer, mode: CloseMode::Close, leftover: Leftover::Released };
     broker.handle(close);
     let target = ProducerTarget::Temporary(private(Lifetime::OnClose));
-    broker.handle(Command::OpenProducer { conn, link: LinkNo(7), target });
+    broker.handle(Command::OpenProducer { conn, link: LinkNo(7), target: Box::new(target) });
     let queue = &broker.engine.broker.storage.state.stores[channel];
     assert!(queue.is_queue(), "it has the channel's number");
     broker.run();

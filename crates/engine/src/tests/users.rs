@@ -192,7 +192,7 @@ fn a_connection_that_was_refused_does_nothing() {
     let target = ProducerTarget::Address(Address::parse("made", None).unwrap());
     let before = (broker.engine.state().objects.len(), broker.engine.state().queues.len());
     broker.handle(crate::Command::DeleteSubscription { conn, link, name: "X".into(), global: true });
-    broker.handle(crate::Command::OpenProducer { conn, link, target });
+    broker.handle(crate::Command::OpenProducer { conn, link, target: Box::new(target) });
     assert_eq!((broker.engine.state().objects.len(), broker.engine.state().queues.len()), before);
 }
 

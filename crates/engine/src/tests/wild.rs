@@ -82,7 +82,7 @@ fn wild() -> impl Strategy<Value = Command> {
         (conn(), link()).prop_map(|(conn, link)| Command::OpenProducer {
             conn,
             link,
-            target: ProducerTarget::Temporary(crate::TemporaryNode::default())
+            target: Box::new(ProducerTarget::Temporary(crate::TemporaryNode::default()))
         }),
     ]
 }

@@ -58,7 +58,7 @@ impl Connector {
         client.send(Command::OpenProducer {
             conn: client.seat.conn,
             link: LINK,
-            target: ProducerTarget::PerMessage,
+            target: Box::new(ProducerTarget::PerMessage),
         });
         let opened = |effect| match effect {
             Effect::ProducerOpened { producer, credit, .. } => Some((producer, credit)),

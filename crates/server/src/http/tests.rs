@@ -81,7 +81,7 @@ impl Backend {
         };
         self.perform(Command::Connect { conn, client });
         let target = ProducerTarget::Address(Address::parse(address, None).unwrap());
-        let effects = self.perform(Command::OpenProducer { conn, link: LinkNo(0), target });
+        let effects = self.perform(Command::OpenProducer { conn, link: LinkNo(0), target: Box::new(target) });
         let opened = effects.iter().find_map(|effect| match effect {
             Effect::ProducerOpened { producer, .. } => Some(*producer),
             _ => None,

@@ -164,12 +164,10 @@ impl Tracer {
             Command::OpenConsumer { conn, link, spec } if spec.browse => {
                 self.browsers.insert((*conn, Lane::Link(*link)));
             }
-            Command::OpenProducer {
-                conn,
-                link,
-                target: ProducerTarget::Address(address) | ProducerTarget::Heard(address),
-            } => {
-                self.targets.insert((*conn, Lane::Link(*link)), address.name.clone());
+            Command::OpenProducer { conn, link, target } => {
+                if let ProducerTarget::Address(address) | ProducerTarget::Heard(address) = &**target {
+                    self.targets.insert((*conn, Lane::Link(*link)), address.name.clone());
+                }
             }
             Command::Session { ask, .. } => self.session(ask),
             Command::Connect { conn, client } => drop(self.peers.insert(*conn, client.id.as_str().into())),

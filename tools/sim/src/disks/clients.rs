@@ -146,7 +146,7 @@ impl Clients {
             commands.push(Command::OpenProducer {
                 conn,
                 link: LinkNo(link),
-                target: ProducerTarget::Address(address),
+                target: Box::new(ProducerTarget::Address(address)),
             });
         }
     }

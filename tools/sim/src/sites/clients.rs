@@ -144,7 +144,11 @@ impl Session {
         let address = || Address::parse("q", None).expect("this is an address");
         let commands = [
             Command::Connect { conn, client },
-            Command::OpenProducer { conn, link: LinkNo(0), target: ProducerTarget::Address(address()) },
+            Command::OpenProducer {
+                conn,
+                link: LinkNo(0),
+                target: Box::new(ProducerTarget::Address(address())),
+            },
             Command::OpenConsumer {
                 conn,
                 link: LinkNo(1),

@@ -109,7 +109,7 @@ fn publish_queued(broker: &mut Broker, asked: &Asked<'_>, stream: &str, options:
         broker.warned.say(asked, "a damaged folder", "it and all later MQRFH2 folders are dropped", fault);
     }
     let report =
-        broker.storage.state.reports_for(user, ReportOptions::default(), &message).unwrap_or_default();
+        broker.storage.state.reports_for(|| user, ReportOptions::default(), &message).unwrap_or_default();
     let body = broker.storage.state.bodies.add(message);
     broker.storage.state.bodies.hold(body, false);
     let facts = Facts::of(asked.event);
