@@ -16,6 +16,7 @@ mod instructions;
 mod interop;
 mod lint;
 mod mqi;
+mod pgo;
 mod releases;
 mod report;
 mod run;
@@ -70,6 +71,7 @@ usage: cargo xtask COMMAND
   bench PIECE       `bench compare --only PIECE`: single, speed, activemq, network, cluster, profile or mqi
   bench against POSTROAD
                     `bench --against POSTROAD --rounds 15`
+  pgo               the broker for packages, target/pgo/release/postroad: a release build with profile-guided optimisation
   instructions [--bless]
                     instructions of the hot paths against tools/hot-paths/instructions.toml (needs valgrind)
   ci [--resume]     everything that a change must pass: the checks, `test`, all other real clients, and short soaks.
@@ -118,7 +120,7 @@ impl From<String> for Failure {
 
 /// Runs one command; true if everything in it passed.
 fn dispatch(command: &str, rest: &[String]) -> Result<bool, Failure> {
-    if !rest.is_empty() && matches!(command, "deny" | "fix" | "lint" | "setup" | "test" | "tidy") {
+    if !rest.is_empty() && matches!(command, "deny" | "fix" | "lint" | "pgo" | "setup" | "test" | "tidy") {
         return Err(Failure::Usage(format!("`{command}` does not take `{}`", rest.join(" "))));
     }
     let workspace = Workspace::find()?;
@@ -128,6 +130,7 @@ fn dispatch(command: &str, rest: &[String]) -> Result<bool, Failure> {
         "fix" => return Ok(rust::fix(&workspace)? & lint::fix(&workspace)?),
         "bench" => return Ok(bench::run(&workspace, rest)?),
         "mqi" => return Ok(mqi::run(&workspace, rest).map(|()| true)?),
+        "pgo" => return Ok(pgo::run(&workspace).map(|()| true)?),
         "parity" => return Ok(interop::parity(&workspace, rest)?),
         "sim" => return Ok(sim::run(rest)?),
         "help" | "--help" | "-h" => {

@@ -123,7 +123,7 @@ impl Running {
     }
 }
 
-/// The brokers of one contestant. They are killed, and their data is removed, when this is dropped.
+/// The brokers of one contestant. They are ended, and their data is removed, when this is dropped.
 pub(super) struct Site {
     pub(super) column: String,
     pub(super) brokers: Vec<Running>,
@@ -153,7 +153,14 @@ impl Site {
 
 impl Drop for Site {
     fn drop(&mut self) {
-        self.brokers.drain(..).for_each(Running::kill);
+        for broker in self.brokers.drain(..) {
+            // An instrumented Postroad writes its profile only when it stops in order.
+            if broker.http.is_none() {
+                broker.kill();
+            } else if let Err(error) = broker.stop() {
+                eprintln!("{error}");
+            }
+        }
         if let Err(error) = remove(&self.folder) {
             eprintln!("{error}");
         }
