@@ -31,7 +31,7 @@ test('an operator creates, changes, stops and deletes a bridge', options, async 
   await fill('From', 'orders');
   await fill('To', 'one');
   await press('Create bridge');
-  await see('erp is saved.');
+  await see('erp was saved.');
   await publish();
   await arrives('one');
 

@@ -91,7 +91,7 @@ test('a join is drawn, and messages flow over it', options, async () => {
   await page.mouse.move(store.x + 30, store.y + 20, { steps: 5 });
   await page.mouse.up();
   await page.getByText('Events in orders at hamburg are copied to invoices.print at munich.').waitFor();
-  await page.getByLabel('Only events where').fill("region = 'IT'");
+  await page.getByLabel('Event filter').fill("region = 'IT'");
   await page.getByText(/of the last .* match/).waitFor();
   await page.getByText('Events are forwarded exactly once to invoices.print on broker munich.').waitFor();
   await page.getByRole('button', { name: 'Create join' }).click();
@@ -104,7 +104,7 @@ test('a join is changed and deleted', options, async () => {
   await open('joins');
   await page.getByRole('button', { name: 'prices at munich' }).click();
   await page.getByRole('heading', { name: 'Join prices' }).waitFor();
-  await page.getByLabel('Only events where').fill('total > 5');
+  await page.getByLabel('Event filter').fill('total > 5');
   await page.getByRole('button', { name: 'Save' }).click();
   await page.getByText('Saved.').waitFor();
   assert.deepEqual(await filters(), ['total > 5']);
@@ -190,7 +190,7 @@ test('a message is explained', options, async () => {
   await munich.rest('POST', '/messages', { to: 'orders.eu', message_id: 'gone-1', body: 'x' });
   await eventually('its consumer', async () => !(await munich.rest('GET', '/explain/message?id=gone-1')).found.length);
   await open('explain/message/gone-1');
-  await page.getByRole('heading', { name: /At munich, client 'billing-.' received it from 'orders.eu' and accepted it/ }).waitFor();
+  await page.getByRole('heading', { name: /At munich, client 'billing-.' received the message from 'orders.eu' and accepted it/ }).waitFor();
 });
 
 test('the console asks for a login, and a page of another origin can not use it', options, async (t) => {

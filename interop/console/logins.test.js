@@ -142,7 +142,7 @@ test('a bad token is refused with its reason', options, async (t) => {
     [made({ nbf: now + 3000 }), /not valid yet/],
     [made({ exp: undefined }), /lacks one of the claims/],
     [made({ aud: undefined }), /lacks one of the claims/],
-    [made({ sub: undefined }), /names its user/],
+    [made({ sub: undefined }), /contains the user name/],
     [made({ sub: 'a\0root' }), /control characters/],
     [made({ _claim_names: { groups: 'elsewhere' } }), /an external source for its groups/],
     [made({ at_hash: 'x' }), /not an access token/],

@@ -16,7 +16,7 @@ test('the members are shown, a click hands over, and a silent one is an alarm', 
   await page.goto(`${members[2].url}/#/broker/lyon`);
   await shows(page.locator('main'), 'tolerates 1 member failure');
   const next = (await row(members[1]).innerText()).includes('(leader)') ? members[0] : members[1];
-  await row(next).getByRole('button', { name: 'Make it the leader' }).click();
+  await row(next).getByRole('button', { name: 'Make leader' }).click();
   await row(next).getByRole('button', { name: 'Hand over' }).click();
   await shows(row(next), '(leader)');
   await next.broker.kill();
@@ -32,7 +32,7 @@ test('the sites are shown, and a click switches to the standby', options, async 
   const shows = (site, text) => eventually(text, async () => (await row(site).innerText()).includes(text));
   await page.goto(`${east.url}/#/broker/lyon`);
   await shows('west', 'asynchronous');
-  await row('west').getByRole('button', { name: 'Make it active' }).click();
+  await row('west').getByRole('button', { name: 'Make active' }).click();
   await row('west').getByRole('button', { name: 'Switch' }).click();
   await shows('east', 'standby');
 });

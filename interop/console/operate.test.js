@@ -286,7 +286,7 @@ test('the last of many queues is found, opened and joined', options, async (t) =
   await press('Purge', page.locator('tr', { hasText: 'archive' }));
   await see('1 event');
   await confirm();
-  await see('archive is purged.');
+  await see('archive was purged.');
   assert.equal((await site.rest('GET', '/channels/news/named-objects/archive')).backlog, 0);
 });
 
@@ -327,7 +327,7 @@ test('each form of subscription is listed under its topic, and is browsed and de
     }
     await press('Delete', row);
     await confirm();
-    await see(`${name} is deleted.`);
+    await see(`${name} was deleted.`);
   }
   assert.deepEqual((await site.rest('GET', '/named-objects')).items, []);
 });

@@ -343,7 +343,7 @@ def test_retained_publications_are_shared_again_after_a_crash(sharing):
 def test_the_report_names_what_no_other_queue_manager_gets(tmp_path):
     script = "ALTER QMGR PARENT(P)\nDEFINE TOPIC(T) TOPICSTR(T) CLUSTER(OTHER)\nDEFINE QA(SHUT) TARGET(NEWS) CLUSTER(C) PUT(DISABLED)\n"
     report = Network(tmp_path, {"A": script, "B": ""}).reports["A"]
-    assert "PARENT(P): no counterpart: no sender channel leads to it" in report
-    assert "CLUSTER(OTHER): changed: visible to other cluster members only if" in report
-    assert "CLUSTER(C): no counterpart: other members don't define it" in report
+    assert "PARENT(P): no counterpart: no sender channel leads to the parent" in report
+    assert "CLUSTER(OTHER): changed: the object is visible to other cluster members only if" in report
+    assert "CLUSTER(C): no counterpart: the queue is not defined on other members" in report
     proves("IMP-11")

@@ -442,7 +442,7 @@ def test_a_refused_login_and_another_server_are_named(net, stack):
     threading.Thread(target=greet, daemon=True).start()
     for name, port, settings, reason in [
         ("out", net.called.port, {"auth": auth, "direction": "out"}, "password is invalid"),
-        ("both", net.called.port, {"auth": auth}, "check 'auth' of the link"),
+        ("both", net.called.port, {"auth": auth}, "check the link's 'auth' setting"),
         ("silent", silent.getsockname()[1], {"heartbeat": "50ms", "dead": "100ms"}, "did not respond in time"),
         ("other", other.getsockname()[1], {}, "does not speak OpenWire"),
     ]:
@@ -504,7 +504,7 @@ def test_the_importer_warns_of_the_audit_that_other_activemq_brokers_may_have(ne
         (net.jvm.folder / "near.xml").read_text().replace("<transportConnector ", '<transportConnector auditNetworkProducers="true" ')
     )
     for options, is_warned in [([], False), (["--neighbours", "activemq"], True)]:
-        assert ("Switch it off" in net.P.cli("import", "activemq", str(file), *options).stdout) == is_warned
+        assert ("Disable it on the remaining" in net.P.cli("import", "activemq", str(file), *options).stdout) == is_warned
 
 
 def test_operators_see_the_make_and_the_promise(net, at):

@@ -125,7 +125,7 @@ def test_a_line_of_brokers_is_upgraded_under_load_and_loses_nothing(order, make_
                 assert upgraded.start().api.must("GET", "status")["compatibility"] == BEFORE_DEFAULT
                 await_progress(streams)
                 if upgraded is a and b.program != BINARY and BEFORE_VERSION == "0.2":
-                    eventually(lambda: "subscriptions and retained publications of the network" in lacks(a, "B"))
+                    eventually(lambda: "network-wide subscriptions and retained publications" in lacks(a, "B"))
             for stream in streams:
                 stream.enough.set()
             for producer in producers:

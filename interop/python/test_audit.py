@@ -112,7 +112,7 @@ def test_records_are_written_when_the_oldest_file_cannot_be_merged(make_site):
         (site.data / "audit.jsonl").write_text(f"{number}{' ' * (8 << 20)}\n")
         site.queues("q")
     assert [it["resource"] for it in records(site, "audit.jsonl")] == ["queue://q"]
-    eventually(lambda: "the oldest audit file can't be merged" in site.tail())
+    eventually(lambda: "failed to merge the oldest audit files" in site.tail())
 
 
 def test_a_record_has_a_bounded_size(make_site):

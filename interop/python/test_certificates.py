@@ -149,7 +149,7 @@ def test_a_certificate_logs_in_over_every_protocol(make_secure, keys):
 
 def test_other_certificates_log_nobody_in(make_secure, keys):
     broker, shop = make_secure(), showing(keys, "shop")
-    reasons = {"foreign/shop": "not signed by a trusted CA", "expired-client-ca": "has expired", "till": "unknown user", "admin": "lacks the setting"}
+    reasons = {"foreign/shop": "not signed by a trusted CA", "expired-client-ca": "has expired", "till": "unknown user", "admin": "certificate login is not enabled"}
     for name, reason in reasons.items():
         assert user_over_https(broker, showing(keys, name)) is None
         eventually(lambda: broker.tail().count(reason), 1)

@@ -114,7 +114,7 @@ def test_second_processes_on_copies_of_folders_are_refused_and_an_alarm(make_clu
     for twin in twins:
         twin.launch()
     eventually(lambda: [bool(c.shown(member).get("twin")) for member in (follower, leader)], [True, True], FAILOVER_S)
-    eventually(lambda: "Two processes run as one member" in leader.cli("status").stdout, True, FAILOVER_S)
+    eventually(lambda: "Two processes claim to be the same cluster member" in leader.cli("status").stdout, True, FAILOVER_S)
     for twin in twins:
         assert "runs on a copy of its data directory" in twin.tail() and len(twin.log.read_text().splitlines()) < 20
     c.await_whole()

@@ -134,7 +134,7 @@ def test_the_secret_on_an_old_disk_is_refused_after_a_rotation(c):
     disk = b"".join(file.read_bytes() for file in one.data.glob("*.seg"))
     stolen = {"Postroad-Member": "9", "Postroad-Cluster": re.search(rb'"secrets":\["(\w+)"', disk)[1].decode()}
     eventually(lambda: c.shown(one).get("reached"), False)
-    assert "would be locked out" in other.cli("member", "rotate-secret").stderr
+    assert "would not receive the new secret" in other.cli("member", "rotate-secret").stderr
     c.come_back(one)
     assert status_of(c.leader(), "/cluster/state", stolen) == 200
     eventually(lambda: other.cli("member", "rotate-secret").stderr, "", FAILOVER_S)

@@ -12,7 +12,7 @@ pytestmark = pytest.mark.compatibility("unset")
 
 NEWEST = "0.5"
 EARLIER = "running with the behaviour of an earlier release: for the current one, start with --compatibility latest"
-LOWERED = "the configuration lowers this data directory's compatibility"
+LOWERED = "the configured compatibility is lower than the one that this data directory last used"
 # `start` prints the value of a broker with these arguments, and `crash` kills it.
 FUNCTIONS = """
 start() {

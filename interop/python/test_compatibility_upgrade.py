@@ -128,7 +128,7 @@ def test_filters_that_block_all_traffic_are_reported_at_both_ends(make_broker):
 
 def test_a_link_for_addressed_messages_is_not_stuck(make_broker):
     a, b = linked(make_broker, {"exclude": [*queues(">"), {"kind": "topic", "match": "#"}]}, {})
-    eventually(lambda: "only explicitly addressed messages and joins are forwarded" in a.show("links", "B")["blocked"])
+    eventually(lambda: "only messages addressed to QUEUE@BROKER and the events of joins are forwarded" in a.show("links", "B")["blocked"])
     a.channels("events")
     a.join("events", "orders@B")
     for address in ["orders@B", "events"]:

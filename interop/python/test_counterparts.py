@@ -256,9 +256,9 @@ def test_the_log_names_a_queue_of_first_use_that_hides_an_advertised_one(make_br
     user.link(host)
     user.connect().sender("q.early").send("stays")
     host.queues("q.late", "q.early", advertise=True)
-    eventually(lambda: bool(re.search("hides an advertised one.*q.early", user.tail())))
+    eventually(lambda: bool(re.search("hides a queue advertised by another broker.*q.early", user.tail())))
     user.connect().receiver("q.late")
-    eventually(lambda: bool(re.search("hides an advertised one.*q.late", user.tail())))
+    eventually(lambda: bool(re.search("hides a queue advertised by another broker.*q.late", user.tail())))
 
 
 def test_a_queue_is_found_only_while_both_brokers_say_so(make_broker):

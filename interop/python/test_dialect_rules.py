@@ -269,7 +269,7 @@ def test_stomp_headers_mean_what_they_mean_in_activemq(broker):
     fields = {"durable": True, "correlation_id": "c", "subject": "t", "priority": 8, "reply_to": "r", "ttl": 0}
     assert {name: getattr(message.wire, name) for name in fields} == fields
     assert message.properties == own
-    eventually(lambda: "they are ordinary properties" in broker.tail())
+    eventually(lambda: "treats these headers as ordinary properties" in broker.tail())
     assert "JMSPriority" in program.refusal("SEND", destination="/queue/jms", JMSPriority="high")
 
 

@@ -22,16 +22,16 @@ def test_a_message_is_followed_over_joins_and_links(make_broker):
     def said(*more):
         return a.cli("explain", "message", "ID:quote-7", *more).stdout
 
-    eventually(lambda: "b: queue 'EU' contains it" in said("--trace"), True)
+    eventually(lambda: "b: queue 'EU' contains the message" in said("--trace"), True)
     text = said("--trace")
-    assert "a: channel 'rates' contains it as event 1" in text and "a: queue 'ALL' contains it" in text, text
+    assert "a: channel 'rates' contains the message as event 1" in text and "a: queue 'ALL' contains the message" in text, text
     assert "to US: not forwarded, because its filter requires CCY = 'USD'" in text, text
-    assert "b:   it came from a" in text, text
+    assert "b:   the message came from a" in text, text
     # A client holds it now.
     held = b.connect().receiver("EU", credit=1)
     held.receive()
-    eventually(lambda: "queue 'EU' contains it as event 1: delivered to a client" in said("--trace"), True)
-    assert "no queue or channel has it" in a.cli("explain", "message", "other").stdout
+    eventually(lambda: "queue 'EU' contains the message as event 1: delivered to a client" in said("--trace"), True)
+    assert "no queue or channel contains the message" in a.cli("explain", "message", "other").stdout
     assert a.cli("explain", "message", "other").returncode == 1
     proves("EXP-5")
 
@@ -45,7 +45,7 @@ def test_the_clients_that_had_a_message_are_named(broker):
     strict = broker.connect("strict")
     message = strict.receiver("jobs").receive()
     said = broker.cli("explain", "message", "job-1").stdout
-    assert re.search(r"client 'crashing' .* lost its connection.*\n.*client 'strict' .* holds it now", said), said
+    assert re.search(r"client 'crashing' .* lost its connection.*\n.*client 'strict' .* has received the message, but not acknowledged it", said), said
     message.reject()
     strict.round_trip()
     eventually(lambda: broker.depth("DLQ", "queues"), 1)
@@ -73,9 +73,9 @@ def test_a_consumed_message_has_a_history(make_broker):
         return re.sub(r", [^,\n]* ago", "", answer.stdout).splitlines()
 
     eventually(said, [
-        "a: client 'shop' sent it to 'PAY@b'", "a: it was forwarded over the link to b", "a: no queue or channel has it",
-        "b: it arrived over the link from a", "b: client 'unwilling' received it from 'PAY' and released it",
-        "b: client 'bank' received it from 'PAY' and accepted it", "b: no queue or channel has it",
+        "a: client 'shop' sent the message to 'PAY@b'", "a: the message was forwarded over the link to b", "a: no queue or channel contains the message",
+        "b: the message arrived over the link from a", "b: client 'unwilling' received the message from 'PAY' and released it",
+        "b: client 'bank' received the message from 'PAY' and accepted it", "b: no queue or channel contains the message",
     ])
     proves("EXP-6")
 
@@ -105,12 +105,12 @@ def test_a_publication_is_followed_into_subscriptions_and_sessions_of_devices(br
         return sorted(re.sub(r", [^,\n]* ago|^\w+: | as event \d+", "", line) for line in broker.cli("explain", "message", id).stdout.splitlines())
 
     eventually(lambda: said("m-1"), [
-        "client 'here' received it from 'line/4' and accepted it", "client 'once' received it from 'line/4' and accepted it",
-        "client 'program' received it from 'line/4' and accepted it", "client 'shop' sent it to 'line/4'",
-        "subscription 'all' of client 'audit' contains it, on topic 'line/4': stored",
-        "the MQTT session of client 'away' contains it, on topic 'line/4': stored",
+        "client 'here' received the message from 'line/4' and accepted it", "client 'once' received the message from 'line/4' and accepted it",
+        "client 'program' received the message from 'line/4' and accepted it", "client 'shop' sent the message to 'line/4'",
+        "subscription 'all' of client 'audit' contains the message, on topic 'line/4': stored",
+        "the MQTT session of client 'away' contains the message, on topic 'line/4': stored",
     ])
     once.publish("line/5", "y", UserProperty=("message-id", "m-2"), retain=True)
-    eventually(lambda: "client 'once' sent it to 'line/5'" in said("m-2"))
-    assert "the store of retained publications contains it, on topic 'line/5': stored" in said("m-2")
+    eventually(lambda: "client 'once' sent the message to 'line/5'" in said("m-2"))
+    assert "the store of retained publications contains the message, on topic 'line/5': stored" in said("m-2")
     proves("EXP-5", "EXP-6")

@@ -200,7 +200,7 @@ def test_a_message_that_is_too_large_for_its_receiver_is_in_the_log(plain):
     link.open()
     link.flow(1)
     client.sender("large").send("x" * 1_000)
-    eventually(lambda: "exceeds its max-message-size" in plain.tail(1_000))
+    eventually(lambda: "exceeds the receiver's max-message-size" in plain.tail(1_000))
 
 
 def test_a_consumer_that_is_not_retroactive_gets_no_retained_publication(shared):

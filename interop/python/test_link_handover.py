@@ -358,7 +358,7 @@ def test_a_receiver_from_an_old_copy_names_what_it_lacks(hand_over):
     eventually(lambda: "RECEIVER_REGRESSED" in a.tail())
     (alarm,) = [line for line in a.tail().splitlines() if "RECEIVER_REGRESSED" in line]
     assert "first=2" in alarm and "last=3" in alarm, alarm
-    assert "messages 2 to 3 of those sent to its queues (transmission queue 'B'): they are lost" in a.show("links", "B")["warning"]
+    assert "messages 2 to 3 of the messages for its queues (transmission queue 'B'): these messages are lost" in a.show("links", "B")["warning"]
     hand_over.send(4)
     hand_over.finish(1, 4)
     # Who wants to look first has the link stopped.

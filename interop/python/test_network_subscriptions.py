@@ -201,7 +201,7 @@ def test_the_log_names_durable_subscriptions_from_before_the_setting(make_broker
     broker.connect("app").receiver("news/#", capability="topic", name="audit", durable=True).detach()
     assert device(broker, "sensor", False).subscribe("news/x", qos=1) == [1]
     broker.api.must("PUT", "topics", "news", body={"subscriptions": "network"})
-    eventually(lambda: bool(re.search("from before subscriptions.*count=2 first=audit", broker.tail())))
+    eventually(lambda: bool(re.search("created before subscriptions.*count=2 first=audit", broker.tail())))
 
 
 def test_a_broker_without_logins_ends_no_local_filter_at_one_with_logins(make_broker):

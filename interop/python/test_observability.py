@@ -69,7 +69,7 @@ def test_a_collector_that_is_gone_costs_only_spans(make_broker):
     broker = make_broker('[traces]\nendpoint = "http://127.0.0.1:1"\n', auto_create=True)
     broker.connect().sender("jobs").send_all(range(700), properties=TRACED)
     eventually(lambda: broker.metrics()["postroad_spans_dropped_total"], 700)
-    eventually(lambda: broker.tail().count("accepts no spans"), 1)
+    eventually(lambda: broker.tail().count("is not accepting spans"), 1)
 
 
 def test_histograms_count_turns_and_syncs(broker):

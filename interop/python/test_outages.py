@@ -284,7 +284,7 @@ def test_a_publication_that_a_relay_withholds_raises_an_alarm(make_broker):
     receiver = subscribe(other, "roaming")
     assert receiver.accept(1, FAILOVER_S) == ["1"]
     eventually(lambda: [blocked(it) for it in (relay, other)], [1, 1], FAILOVER_S)
-    assert "their entry broker 'shop' is unreachable" in relay.cli("net", "stuck").stdout
+    assert "the broker that first received them, 'shop', is unreachable" in relay.cli("net", "stuck").stdout
     done = relay.cli("link", "resolve", "shop", "--backout")
     assert done.returncode == 0, done.stderr
     assert receiver.accept(1, FAILOVER_S) == ["2"]

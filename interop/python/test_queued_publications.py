@@ -131,7 +131,7 @@ def test_dereg_all_keeps_to_its_stream(program, shared):
     program.subscribe()
     program.command(b"Publish", data=b"last")
     assert program.body().endswith(b"last")
-    eventually(lambda: "DeregAll names no stream" in shared.tail(1_000))
+    eventually(lambda: "DeregAll specifies no stream" in shared.tail(1_000))
     proves("QC-9")
 
 

@@ -70,7 +70,7 @@ def test_revoking_a_certificate_ends_its_logins(make_broker):
     assert not is_in(till) and not is_in(connection(broker, https, "till")) and is_in(other)
     checked = broker.shell("openssl verify -crl_check -CAfile tls/client-ca.pem -CRLfile tls/client-crl.pem old.pem till.pem")
     assert checked.stderr.count("certificate revoked") == 2
-    assert "has not issued" in broker.shell("postroad certificate revoke tls/broker.pem").stderr
+    assert "was not issued by the CA" in broker.shell("postroad certificate revoke tls/broker.pem").stderr
     proves("TLS-11")
 
 

@@ -473,7 +473,7 @@ def test_an_operator_decides_about_messages_in_doubt(make_broker, decision, left
     assert a.cli("link", "resolve", "B", decision).returncode == 0
     assert a.depth("jobs", "queues") == len(left)
     again = a.cli("link", "resolve", "B", decision)
-    assert again.returncode == 1 and "nothing is in doubt" in again.stderr
+    assert again.returncode == 1 and "no messages in doubt match" in again.stderr
     assert [int(message.body) for message in a.connect().receiver("jobs").drain()] == left
     if left:
         proves("NET-E15")
@@ -547,4 +547,4 @@ def test_consumers_that_come_and_go_by_the_hundred_disturb_nobody(mesh, consumed
 def test_the_mesh_demo_takes_the_shortest_routes(make_broker):
     demo = make_broker(start=False).cli("demo", "mesh")
     assert demo.returncode == 0, demo.stdout + demo.stderr
-    assert re.search(r"E reads nothing +10 +30 +20 +10 +30 +20 +10 +0\n", demo.stdout)
+    assert re.search(r"E is not consuming +10 +30 +20 +10 +30 +20 +10 +0\n", demo.stdout)

@@ -188,7 +188,7 @@ def test_a_retired_broker_leaves_nothing_behind(make_broker, options, outcome):
     publish(hub, 0, 1)
     publish(a, 2)
     eventually(lambda: [retire(hub, "C", "--dry-run")["H"][count] for count in ("publications", "messages")], [3, 1])
-    assert "nothing was done" in hub.cli("broker", "retire", "C", "--discard", "3").stderr
+    assert "the broker was not retired" in hub.cli("broker", "retire", "C", "--discard", "3").stderr
     done = retire(hub, "C", *options)["H"]
     if outcome == "redirected":
         assert (done["redirected"], done["dead_lettered"]) == (1, 3)

@@ -218,7 +218,7 @@ def test_a_replaced_site_that_calls_a_peer_is_fenced(make_sites, make_broker):
 def test_a_standby_catches_up_from_disk_and_a_switch_to_it_waits_for_that(make_sites):
     sites = make_sites()
     (east,), (west,) = sites.members.values()
-    assert "no member has this" in east.cli("site", "switch", "north").stderr
+    assert "no cluster member belongs to a site with this" in east.cli("site", "switch", "north").stderr
     west.kill()
     bodies = [f"{number:<100000}" for number in range(60)]
     send(east, *bodies)

@@ -106,7 +106,7 @@ def test_a_narrow_token_resumes_a_subscription_without_the_backlog_of_a_wide_one
 
     subscribe("ops")[0].close()
     publish(site, "news/secret")
-    with pytest.raises(Refused, match="token with more permissions"):
+    with pytest.raises(Refused, match="token that had more permissions"):
         subscribe("read")
     site.api.must("POST", "subscriptions", "news/#", "client:office", "n", "purge", body={})
     _, receiver = subscribe("read")

@@ -273,7 +273,7 @@ def test_topics_are_looked_at(broker):
     found = broker.api.must("GET", "topic-strings", "news/eu")["items"][0]
     assert found["subscribers"] == 2 and found["retained_time"] and found["last_publication_time"]
     matching = broker.api.must("GET", "topic-strings", "news/eu", "subscriptions")["items"]
-    assert ("client:cid/S", "news/#", "its filter matches") in [(m["subscription"], m["filter"], m["why"]) for m in matching]
+    assert ("client:cid/S", "news/#", "the subscription's filter matches") in [(m["subscription"], m["filter"], m["why"]) for m in matching]
     assert "broker (News)" in broker.cli("topic", "status", "news/#").stdout
     assert "client:cid/S" in broker.cli("topic", "match", "news/eu").stdout
     assert broker.api.call("GET", "topic-strings", "news/#", "subscriptions").code == "BAD_TOPIC"

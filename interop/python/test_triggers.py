@@ -215,7 +215,7 @@ def test_unusable_triggers_are_refused(broker):
     ]:
         assert words in broker.api.call("PUT", kind, "Q", body=settings).message
     broker.configure('[defaults.queue]\ntrigger = { initiation_queue = "I" }')
-    assert "can't be a default" in broker.cli("check", str(broker.config)).stdout
+    assert "can't be set as a default" in broker.cli("check", str(broker.config)).stdout
     proves("TRG-1")
 
 

@@ -147,7 +147,7 @@ def test_a_client_that_subscribed_again_loses_no_backlog(broker):
 def test_it_goes_for_good_after_its_time(make_broker):
     broker = make_broker(broker='keep_deleted = "1s"')
     fill_and_delete(broker, "jobs", range(600))
-    eventually(lambda: "keep_deleted expired" in broker.tail())
+    eventually(lambda: "keep_deleted period expired" in broker.tail())
     eventually(lambda: broker.api.must("GET", "status")["messages"], 0)
     assert kept(broker.restart()) == []
     proves("UND-2")

@@ -78,7 +78,7 @@ def test_a_durable_subscriber_keeps_its_subscription_beside_a_later_object(make_
     client.sender("orders").send("early", durable=True)
     broker.object("orders", "billing")
     assert client.receiver("orders", capability="topic", name="billing", durable=True).accept(1) == ["early"]
-    eventually(lambda: "has the name of a named object" in broker.tail(), True)
+    eventually(lambda: "has the same name as a named object" in broker.tail(), True)
 
 
 @pytest.mark.parametrize(("count_released", "dead"), [(True, 1), (False, 0)])

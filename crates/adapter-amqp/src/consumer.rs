@@ -204,7 +204,8 @@ impl Adapter {
         if limit > 0 && matches!(link.end, End::Lookup { .. }) {
             return self.warn_of((
                 "link-credit",
-                "a link without a source receives no messages: detach it without closing, then reattach with the topic's address",
+                "a link without a source receives no messages: to resume the subscription, detach the link without closing it, then \
+                 reattach with the topic's address",
             ));
         }
         let Some((consumer, state)) = link.consumer_mut() else {
@@ -290,7 +291,7 @@ impl Adapter {
         };
         match self.amqp.send_stored(id, &head, &self.scratch, (delivery.message.bytes(), from)) {
             Ok(number) => {
-                debug_assert_eq!(number, delivery.tag, "deliveries are numbered alike on both sides");
+                debug_assert_eq!(number, delivery.tag, "the delivery number must match the engine's tag");
             }
             Err(ApiMisuse::MessageTooLarge) => {
                 self.report_too_large(delivery.message.len());

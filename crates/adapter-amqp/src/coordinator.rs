@@ -156,7 +156,8 @@ impl Adapter {
             Ok(Order::Declare) => commands.push(Command::Declare { conn, link, tag }),
             Ok(Order::Discharge { txn, end }) => {
                 if end == TxnEnd::Commit && self.links.has_half_sent(txn) {
-                    let text = "the commit arrived before a message of the transaction was complete";
+                    let text =
+                        "the commit arrived while a message in the transaction was still being transferred";
                     let refusal = Refusal::new(Code::TxnRolledBack, "transaction", text);
                     commands.push(Command::MarkRollbackOnly { conn, txn, refusal });
                 }

@@ -11,7 +11,7 @@ use postroad_model::ineffective::{Advice, VIRTUAL_HOSTS};
 pub(crate) fn of_form(address: &str) -> Option<Advice> {
     const QUEUE: &str = "use queue://NAME";
     const EXCHANGE: &str = "exchanges are not supported: use topic://NAME";
-    const TEMPORARY: &str = "request a dynamic source or target";
+    const TEMPORARY: &str = "for a temporary queue, request a dynamic source or target";
     const WHOLE: [Advice; 2] =
         [("/management", "this management address is not supported: use the REST API"), ("/queue", QUEUE)];
     const PREFIXES: [Advice; 8] = [
@@ -52,7 +52,7 @@ impl Adapter {
             self.warn_of(("filter", advice));
         }
         if asked.timeout != wanted.source.timeout {
-            self.warn_of(("timeout", "applies only to unshared durable subscriptions"));
+            self.warn_of(("timeout", "this option applies only to unshared durable subscriptions"));
         }
         if attach.name.starts_with("share:") && wanted.spec.sharing.is_none() {
             self.warn_of(("share:", "set the capabilities 'shared' and 'global' on the source"));

@@ -31,7 +31,8 @@ impl Adapter {
     pub(crate) fn loose_link_came(&mut self) {
         let Err(loose) = self.count_loose_links(false) else { return };
         let text = format!(
-            "too many unused AMQP links: {loose} are transaction coordinators or half-detached. The client must respond to each detach"
+            "too many unused AMQP links: {loose} are transaction coordinators or await the client's detach frame. The client must \
+             respond to each detach"
         );
         let (address, client) = self.who();
         tracing::warn!(address, client, links = loose, "client disconnected: too many unused AMQP links");

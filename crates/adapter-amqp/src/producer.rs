@@ -166,7 +166,7 @@ fn wants_to_be_heard(properties: Option<&Fields>) -> Result<bool, AmqpError> {
     match properties.and_then(|properties| properties.get("nobody-subscribes")).map(Value::as_str) {
         None | Some(Some("accept")) => Ok(false),
         Some(Some("refuse")) => Ok(true),
-        Some(_) => Err(invalid_field("nobody-subscribes", "nobody-subscribes must be accept or refuse")),
+        Some(_) => Err(invalid_field("nobody-subscribes", "'nobody-subscribes' must be accept or refuse")),
     }
 }
 

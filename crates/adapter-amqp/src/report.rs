@@ -12,7 +12,7 @@ impl Adapter {
     pub(crate) fn report_too_large(&mut self, bytes: usize) {
         if self.warnings.is_first("max-message-size") {
             let (peer, client) = self.who();
-            tracing::warn!(%peer, %client, bytes, "a receiver was not sent a message that exceeds its max-message-size");
+            tracing::warn!(%peer, %client, bytes, "a message was not delivered, because it exceeds the receiver's max-message-size");
         }
     }
 
@@ -49,7 +49,7 @@ impl Adapter {
         let (peer, client) = self.who();
         if self.peer.is_some() {
             // The broker that sends on a flow reports why it waits, and comes again and again.
-            tracing::debug!(%peer, %client, error = %refusal, "peer's flow refused");
+            tracing::debug!(%peer, %client, error = %refusal, "refused a peer's request to forward a queue");
             return;
         }
         tracing::warn!(%peer, %client, code = %refusal.code, error = %refusal, "{what} was refused");

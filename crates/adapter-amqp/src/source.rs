@@ -322,9 +322,10 @@ fn if_other(properties: Option<&Fields>) -> Result<IfOther, AmqpError> {
         None | Some(Some("redefine")) => Ok(IfOther::Redefine),
         Some(Some("keep")) => Ok(IfOther::Keep),
         Some(Some("refuse")) => Ok(IfOther::Refuse),
-        Some(_) => {
-            Err(invalid_field("other-definition", "other-definition must be redefine, keep or refuse"))
-        }
+        Some(_) => Err(invalid_field(
+            "other-definition",
+            "the link property other-definition must be redefine, keep or refuse",
+        )),
     }
 }
 

@@ -124,7 +124,8 @@ impl Adapter {
             let (peer, client) = (&self.peer_address, &self.client);
             tracing::warn!(
                 %peer, %client, topic,
-                "treating a topic name reserved by ActiveMQ as an ordinary topic: set dialect = \"activemq\" on the client's listener"
+                "treating a topic name reserved by ActiveMQ as an ordinary topic: for ActiveMQ's behaviour, set dialect = \
+                 \"activemq\" on the client's listener"
             );
         }
     }

@@ -62,11 +62,12 @@ impl Names {
 /// The beginning of a topic or filter at which Mosquitto or ActiveMQ has a service, and this broker has none.
 #[inline]
 pub(crate) fn ineffective(name: &str) -> Option<Advice> {
-    const SERVICE: &str = "this name is treated as an ordinary topic: use the REST API";
+    const SERVICE: &str =
+        "this control topic is not supported, and is treated as an ordinary topic: use the REST API";
     const FIGURE: &str = "this statistic is not published: use the metrics instead";
     const PREFIXES: [Advice; 11] = [
         ("$CONTROL/", SERVICE),
-        ("$SYS/broker/log/", "the log is not published to topics: see the broker's output"),
+        ("$SYS/broker/log/", "the log is not published to $SYS topics: read the broker's standard error"),
         ("$SYS/broker/clients/expired", FIGURE),
         ("$SYS/broker/messages/inflight", FIGURE),
         ("$SYS/broker/load/sockets/", FIGURE),

@@ -84,7 +84,7 @@ impl Adapter {
             subscribe.filters.into_iter().enumerate()
         {
             if no_local && is_elsewhere(&filter) {
-                self.warn_of(("No Local", "applies only to topics: use separate queues to send and receive"));
+                self.warn_of(("No Local", "supported only on topics: send and receive on separate queues"));
             }
             let filter = match self.names.filter(&filter) {
                 Ok(stored) if self.is_advisory(&stored) => stored,

@@ -12,7 +12,7 @@ use postroad_openwire::{MessageAck, MessageId, Throwable};
 /// Bytes of a client's reason for a dead letter.
 const MAX_REASON: usize = 1_024;
 
-const NOT_HELD: &str = "the acknowledged message is no longer assigned to its consumer";
+const NOT_HELD: &str = "the acknowledged message is no longer assigned to the consumer that received it";
 
 impl Adapter {
     pub(crate) fn on_ack(

@@ -178,7 +178,7 @@ impl Adapter {
         if info.pending_limit > 0 {
             self.peer.warn_of((
                 "maximumPendingMessageLimit",
-                "set [limits] max_pending, or a time to live on the messages",
+                "to limit pending messages, set [limits] max_pending, or a time to live on the messages",
             ));
         }
         for advice in destinations.iter().filter_map(|it| of_source(&it.name, None)) {

@@ -10,10 +10,10 @@ use postroad_stomp::Frame;
 
 /// ActiveMQ's own. Its dialect refuses it.
 const PENDING_LIMIT: Advice =
-    ("activemq.maximumPendingMessageLimit", "omit it, and set a time to live on the messages");
+    ("activemq.maximumPendingMessageLimit", "omit this header, and set a time to live on the messages");
 const TRANSFORMATION: Advice = (
     "transformation",
-    "omit it, and convert the body in the application; maps and advisories are converted only with dialect = \"activemq\"",
+    "omit this header, and convert the body in the application; maps and advisories are converted only with dialect = \"activemq\"",
 );
 
 /// The options of a subscription that are known behind `activemq.`. The last three are hints for tuning.
@@ -59,7 +59,7 @@ const OF_OTHERS: [Advice; 17] = [
     ),
     (
         "x-queue-type",
-        "instead of a quorum queue, set persistent:true in each SEND; instead of a stream, use a channel",
+        "queue types are not supported: instead of a quorum queue, set persistent:true in each SEND; instead of a stream, use a channel",
     ),
     (
         "x-consumer-timeout",
@@ -164,7 +164,7 @@ impl Adapter {
             if matches!(name.as_str(), "ttl" | "expiration") && self.names.has(Behaviour::ActiveMqHeaders) {
                 self.warn_of((
                     "ttl, expiration",
-                    "they are ordinary properties in ActiveMQ: use the 'expires' header",
+                    "the ActiveMQ dialect treats these headers as ordinary properties: use the 'expires' header",
                 ));
             }
             let found =

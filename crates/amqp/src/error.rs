@@ -200,7 +200,7 @@ pub enum PeerMisbehaved {
     #[error("invalid disposition range: 'last' is less than 'first'")]
     DispositionReversed,
     /// Dispositions that name the same deliveries many times, and don't settle them.
-    #[error("too many repeated dispositions for unsettled deliveries")]
+    #[error("too many repeated disposition frames for unsettled deliveries")]
     DispositionsRepeated,
     /// A transfer on a link on which the peer receives (part 2, section 2.6).
     #[error("transfer received from the receiving end of a link")]
@@ -346,7 +346,7 @@ pub enum ApiMisuse {
     #[error("the link is detached")]
     LinkGone,
     /// The connection is not yet open on our side, or is open already.
-    #[error("not valid at this stage of the handshake")]
+    #[error("the operation is not valid at this stage of the handshake")]
     NotOpening,
     /// No SASL question waits for an answer.
     #[error("no SASL challenge is pending")]

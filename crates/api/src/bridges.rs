@@ -12,7 +12,7 @@ pub struct BridgeView {
     pub state: LinkState,
     /// Time of the last state change, in milliseconds since 1970.
     pub since: u64,
-    /// The reason why it is not running; empty while it is running.
+    /// Why the bridge is not running; empty while it is running.
     pub reason: String,
     /// The latest error for an individual message, or empty. Cleared when the bridge is started or altered.
     pub warning: String,
@@ -20,18 +20,18 @@ pub struct BridgeView {
     pub session_warning: String,
     /// Milliseconds until the next connection attempt, if one is scheduled.
     pub next_call_in_ms: Option<u64>,
-    /// Messages not yet sent to the server.
+    /// Number of messages not yet sent to the server.
     pub waiting: u64,
-    /// Messages sent but not yet confirmed.
+    /// Number of messages sent but not yet confirmed.
     pub given: u64,
     /// Age of the oldest waiting or unconfirmed message, in milliseconds.
     pub oldest_ms: Option<u64>,
     /// Its counters since this broker started.
     #[serde(flatten)]
     pub counters: BridgeCounters,
-    /// Fetched messages that were dropped as duplicates by their message-id.
+    /// Number of messages received from the server that were dropped as duplicates, based on their message-id.
     pub duplicates_total: u64,
-    /// The bridge's rules: send rules first, then fetch rules.
+    /// State of each of the bridge's rules: `send` rules first, then `fetch` rules.
     pub flows: Vec<BridgeFlowView>,
 }
 
@@ -39,13 +39,13 @@ pub struct BridgeView {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct BridgeCounters {
-    /// Messages that the server has confirmed.
+    /// Number of messages that the server has confirmed.
     pub forwarded_total: u64,
-    /// Messages fetched from the server and confirmed by this broker.
+    /// Number of messages received from the server and confirmed by this broker.
     pub fetched_total: u64,
-    /// Messages sent again after a failure. The receiver may see them as duplicates.
+    /// Number of messages sent again after a failure. The receiver may see them as duplicates.
     pub repeated_total: u64,
-    /// Messages not sent back to their source, to prevent loops.
+    /// Number of messages that were not sent back to the server they came from, to prevent loops.
     pub looped_total: u64,
     /// Messages permanently refused by the server and dead-lettered on this broker.
     pub rejected_total: u64,
@@ -55,17 +55,17 @@ pub struct BridgeCounters {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct BridgeFlowView {
-    /// True if the rule sends to the server, false if it fetches.
+    /// True if the rule sends messages to the remote server, false if it receives them from it.
     pub sends: bool,
-    /// The source address.
+    /// Address from which the rule reads messages.
     pub from: String,
-    /// The destination address.
+    /// Address to which the rule delivers messages.
     pub to: String,
-    /// Whether the rule stores pending messages in its own subscription, which is deleted with the rule.
+    /// Whether the rule keeps pending messages in a subscription of its own. Deleting the rule deletes that backlog.
     pub subscribes: bool,
-    /// Messages not yet sent to the server. With a selector this is an upper bound.
+    /// Number of messages not yet sent to the server. With a selector, this is an upper bound.
     pub waiting: u64,
-    /// Messages sent but not yet confirmed.
+    /// Number of messages sent but not yet confirmed.
     pub given: u64,
     /// Why the rule is blocked; empty if it is not.
     pub refused: String,

@@ -64,13 +64,13 @@ pub struct StoreCount {
     pub paused: bool,
     /// Whether it is the broker's dead-letter queue, or another queue that begins with a dead letter.
     pub dead_letters: bool,
-    /// Events stored.
+    /// Number of messages or events currently stored.
     pub depth: u64,
-    /// Total size of the messages, in bytes.
+    /// Total size of the stored messages, in bytes.
     pub bytes: u64,
     /// When the oldest of them arrived, 0 if there is none.
     pub oldest: WallMs,
-    /// Attached consumers.
+    /// Number of attached consumers.
     pub consumers: usize,
     /// Unacknowledged deliveries.
     pub in_delivery: u64,
@@ -93,7 +93,7 @@ pub struct ClientCount {
     pub user: String,
     /// Remote network address.
     pub address: String,
-    /// `amqp`, `mqtt`, `stomp` or `openwire`.
+    /// Protocol of the connection: `amqp`, `mqtt`, `stomp` or `openwire`.
     pub protocol: &'static str,
     /// Queues and channels that the client sends to or consumes from: the first [`MAX_ENDS`].
     pub ends: Vec<EndCount>,
@@ -110,25 +110,25 @@ pub struct ClientCount {
 /// Producers and consumers that are told of one client.
 pub const MAX_ENDS: usize = 16;
 
-/// A producer or consumer of a client.
+/// A producer or consumer that a client has opened.
 #[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
 pub struct EndCount {
-    /// Number of the link within the client's connection.
+    /// Number that identifies this producer or consumer within the client's connection.
     pub link: u32,
     /// True for a consumer, false for a producer.
     pub takes: bool,
-    /// Whether the consumer is a browser.
+    /// Whether the consumer only browses messages, without removing them.
     pub browses: bool,
-    /// The queue or channel; absent for an anonymous producer.
+    /// Name of the queue or channel; absent for an anonymous producer.
     pub store: Option<Arc<str>>,
     /// Type of the destination: queue or channel.
     pub kind: Option<StoreKind>,
-    /// The named object from which the consumer receives, if any.
+    /// Name of the named object from which the consumer receives, if any.
     pub named_object: Option<String>,
-    /// Unacknowledged deliveries.
+    /// Number of messages delivered to the consumer but not yet acknowledged.
     pub held: u64,
-    /// Sequence number of the oldest unacknowledged delivery.
+    /// Sequence number of the consumer's oldest unacknowledged delivery.
     pub first_held: Option<u64>,
-    /// Remaining link credit: the number of further messages that the consumer accepts.
+    /// Remaining link credit: how many more messages the consumer can accept.
     pub window: u64,
 }

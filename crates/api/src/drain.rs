@@ -4,7 +4,8 @@ use postroad_model::message::Incoming;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// The queue, subscription or schedule on the old broker that the messages come from. Topic names use ActiveMQ syntax.
+/// The queue, subscription or scheduled jobs on the old ActiveMQ broker from which the messages are migrated. Topic names use ActiveMQ
+/// syntax.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "kind", rename_all = "kebab-case")]
 pub enum Backlog {
@@ -15,7 +16,7 @@ pub enum Backlog {
     },
     /// A client's durable subscription. It is created if it does not exist.
     Subscription {
-        /// The client id.
+        /// Client id that owns the durable subscription.
         client: String,
         /// Name.
         name: String,
@@ -26,7 +27,7 @@ pub enum Backlog {
         /// Whether the client's own publications are excluded.
         no_local: bool,
     },
-    /// Publications for durable subscribers on a peer broker. Subsequent publications are also stored for that peer.
+    /// Publications pending for durable subscribers on a peer broker. New publications are then also stored for that peer.
     Neighbour {
         /// Name of the peer broker.
         name: String,

@@ -32,48 +32,48 @@ pub enum InterestRequest {
     },
 }
 
-/// The interest settings of a channel, and its forwarding state for each peer.
+/// A channel's settings for interest-based forwarding, and its forwarding state for each peer.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct InterestView {
-    /// The channel.
+    /// Name of the channel.
     pub channel: String,
-    /// Whether the channel is forwarded to peers that have subscribers.
+    /// Whether the channel's events are forwarded to peers that have subscribers to it.
     pub can_send: bool,
     /// Whether peers may send events while the channel has local subscribers.
     pub can_receive: bool,
     /// Filter for the events that peers forward to this channel.
     pub interest_filter: InterestFilter,
-    /// Whether events that were received by interest are forwarded to other peers.
+    /// Whether events received through interest-based forwarding are relayed to other peers.
     pub relay: bool,
     /// The maximum number of links that a relayed event may cross.
     pub relay_max_hops: u8,
     /// Whether the channel has local subscribers.
     pub subscribers: bool,
-    /// The peers, sorted by name.
+    /// Forwarding state for each peer broker, sorted by name.
     pub neighbours: Vec<InterestedView>,
 }
 
-/// The forwarding state for a peer that has a channel of the same name.
+/// The state of forwarding a channel to one peer that has a channel of the same name.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct InterestedView {
-    /// Name.
+    /// Name of the peer broker.
     pub broker: String,
     /// Whether the peer has subscribers to the channel.
     pub subscribers: bool,
-    /// Whether the peer has a durable subscriber.
+    /// Whether the peer has a durable subscriber to the channel.
     pub durable: bool,
-    /// `forwarding`, `blocked`, `leaving` (the last subscriber has left), `held` (the peer is offline), or `off`.
+    /// Forwarding state: `forwarding`, `blocked`, `leaving` (the last subscriber has left), `held` (the peer is offline), or `off`.
     #[serde(deserialize_with = "word")]
     pub state: Word,
-    /// The reason why forwarding is blocked or off; empty while it is running.
+    /// Why forwarding is blocked or disabled; empty while it is running.
     pub reason: String,
-    /// When forwarding started, in milliseconds since 1970; 0 if nothing is forwarded.
+    /// Time when forwarding started, in milliseconds since 1970; 0 if nothing is forwarded.
     pub since: WallMs,
-    /// Events forwarded to the peer since this broker started.
+    /// Number of events forwarded to the peer since this broker started.
     pub forwarded_total: u64,
-    /// Events waiting to be sent over the link.
+    /// Number of events waiting to be sent over the link.
     pub waiting: u64,
 }
 
@@ -81,13 +81,13 @@ pub struct InterestedView {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct ExplainedInterest {
-    /// The channel.
+    /// Name of the channel.
     pub channel: String,
-    /// The sending broker.
+    /// Name of the sending broker.
     pub from: String,
-    /// The receiving broker.
+    /// Name of the receiving broker.
     pub to: String,
-    /// All forwarding conditions, in the order of rule INT-3 in the manual.
+    /// All conditions for forwarding the channel, each with its current state.
     pub conditions: Vec<ConditionView>,
 }
 
@@ -100,8 +100,8 @@ pub struct ConditionView {
     pub condition: Word,
     /// Whether the condition is met; absent if this broker can't determine it, or if it varies by event.
     pub holds: Option<bool>,
-    /// Current state and suggested action if the condition is not met; otherwise empty.
+    /// If the condition is not met: the cause and the suggested action. Otherwise empty.
     pub reason: String,
-    /// Time of the last change, in milliseconds since 1970; 0 if unknown.
+    /// Time when the condition last changed, in milliseconds since 1970; 0 if unknown.
     pub since: WallMs,
 }

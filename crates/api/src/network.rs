@@ -65,11 +65,12 @@ pub struct RetirementView {
     pub events: u64,
     /// Number of messages sent to the retired broker but not confirmed.
     pub in_doubt: u64,
-    /// Number of messages in transit through the broker, which are rerouted, plus publications that other brokers deliver.
+    /// Number of messages that were only routed through the retired broker and are rerouted, plus publications that other brokers deliver
+    /// instead.
     pub passing: u64,
-    /// Network subscriptions that this broker takes over from the retired broker.
+    /// Number of network-wide subscriptions that the retired broker hosted, and that this broker takes over.
     pub subscriptions: u64,
-    /// Queues that were blocked by earlier messages on the retired broker.
+    /// Number of queues whose delivery was blocked, waiting for earlier messages on the retired broker.
     pub blocked_queues: u64,
     /// Links to the retired broker.
     pub links: Vec<String>,
@@ -81,33 +82,33 @@ pub struct RetirementView {
     pub retired: bool,
     /// Number of messages redirected to the successor broker.
     pub redirected: u64,
-    /// Messages that were discarded.
+    /// Number of messages that were discarded.
     pub discarded: u64,
-    /// Messages that became dead letters.
+    /// Number of messages that became dead letters.
     pub dead_lettered: u64,
 }
 
-/// An offline broker for whose subscribers this broker stores messages.
+/// An offline broker, for whose durable subscribers this broker stores messages.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct AbsentView {
-    /// Name.
+    /// Name of the offline broker.
     pub name: String,
     /// Number of waiting messages.
     pub waiting: u64,
-    /// Arrival time of the oldest message, in milliseconds since 1970.
+    /// Arrival time of the oldest waiting message, in milliseconds since 1970.
     pub oldest: u64,
 }
 
-/// A queue that is blocked to preserve order, because earlier messages are on another broker.
+/// A queue whose delivery is blocked to preserve order, because earlier messages are on another broker.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct BlockedView {
-    /// Name.
+    /// Name of the blocked queue.
     pub queue: String,
     /// Number of messages ready for delivery on this broker.
     pub waiting: u64,
-    /// Time spent waiting, in milliseconds.
+    /// How long the queue has been blocked, in milliseconds.
     pub waited_ms: u64,
     /// Why the queue is blocked.
     pub reason: String,
@@ -138,14 +139,14 @@ pub const AT_LEAST_ONCE: &str = "at least once (ActiveMQ)";
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct RouteView {
-    /// The link.
+    /// Name of the link with which the route begins.
     pub link: String,
-    /// `open`, `full` or `closed`.
+    /// State of the route: `open`, `full` (no credit) or `closed` (not usable).
     #[serde(deserialize_with = "word")]
     pub state: Word,
-    /// Why the route is closed; empty if it is not.
+    /// Why the route can't be used (state `closed`); otherwise empty.
     pub reason: String,
-    /// The nearest broker on this route that has consumers.
+    /// Name of the nearest broker on this route that has consumers for the queue.
     pub to: Option<String>,
     /// True if the route passes through ActiveMQ, so that delivery is at least once.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -156,7 +157,7 @@ pub struct RouteView {
     pub cost: Option<u32>,
     /// Route priority. Higher values are preferred; a local consumer has priority 0.
     pub priority: Option<i32>,
-    /// Remaining credit: the number of further messages that the peer accepts.
+    /// Remaining credit: how many more messages the peer can accept.
     pub window: u64,
 }
 
@@ -178,7 +179,7 @@ impl fmt::Display for RouteView {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct RestingView {
-    /// The queue.
+    /// Name of the queue that contains the messages.
     pub queue: String,
     /// Number of waiting messages.
     pub messages: u64,

@@ -23,13 +23,13 @@ pub enum Severity {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Alarm {
-    /// Stable, machine-readable code.
+    /// Stable, machine-readable alarm code, such as `DISK_LOW`.
     pub code: Cow<'static, str>,
-    /// Severity level.
+    /// Severity of the alarm.
     pub severity: Severity,
     /// Name of the broker that raised the alarm.
     pub broker: String,
-    /// The type of the affected object.
+    /// Type of the affected object, such as `queue` or `link`.
     pub noun: Cow<'static, str>,
     /// The name of the affected object.
     pub object: String,
@@ -39,19 +39,19 @@ pub struct Alarm {
     pub what: String,
     /// Details and suggested action.
     pub why: String,
-    /// Number of affected messages, if known.
+    /// Number of messages that the alarm affects, if known.
     pub count: u64,
 }
 
-/// An event log entry: an operator's change, or an alarm that was raised or cleared.
+/// An entry in the broker's activity log: an operator's change, or an alarm that was raised or cleared.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Notice {
     /// Timestamp, in milliseconds since 1970.
     pub time: WallMs,
-    /// Stable, machine-readable code.
+    /// Stable, machine-readable code for the type of entry.
     pub code: Cow<'static, str>,
-    /// Severity level.
+    /// Severity of the entry.
     pub severity: Severity,
     /// Name of the reporting broker.
     pub broker: String,
@@ -65,7 +65,7 @@ pub struct Notice {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Overview {
-    /// Name.
+    /// Name of the broker.
     pub name: String,
     /// The broker's version.
     pub version: String,
@@ -79,15 +79,15 @@ pub struct Overview {
     pub in_rate: f64,
     /// Messages delivered per second.
     pub out_rate: f64,
-    /// Number of messages in queues, excluding dead letters and archives.
+    /// Number of messages waiting in queues, excluding dead-letter and archive queues.
     pub waits: u64,
     /// Age of the oldest waiting message, in milliseconds.
     pub oldest_ms: u64,
     /// Number of dead letters.
     pub dead_letters: u64,
-    /// Number of stored messages. A message in several stores counts once.
+    /// Number of stored messages. A message that is in several queues or channels is counted once.
     pub messages: u64,
-    /// Total size of the messages, in bytes.
+    /// Total size of the stored messages, in bytes.
     pub message_bytes: u64,
     /// Number of connected clients.
     pub clients: usize,
@@ -97,23 +97,23 @@ pub struct Overview {
     pub channels: usize,
     /// Number of joins.
     pub joins: usize,
-    /// Disk and memory usage.
+    /// Disk and memory usage of the broker process.
     pub machine: Option<MachineView>,
     /// Size of the messages currently in memory, in bytes.
     pub message_memory: u64,
     /// The memory limit for messages, in bytes.
     pub message_memory_limit: u64,
-    /// Recent values of `in_rate`, oldest first.
+    /// Recent samples of messages stored per second (`in_rate`), oldest first.
     pub stored: Vec<f64>,
-    /// Recent values of `out_rate`, oldest first.
+    /// Recent samples of messages delivered per second (`out_rate`), oldest first.
     pub delivered: Vec<f64>,
-    /// Recent values of `waits`, oldest first.
+    /// Recent samples of the number of queued messages (`waits`), oldest first.
     pub waiting: Vec<f64>,
     /// The broker's links, sorted by name.
     pub links: Vec<LinkOverview>,
     /// Active alarms, most severe first.
     pub alarms: Vec<Alarm>,
-    /// Recent events, newest first.
+    /// Recent operator changes and alarms, newest first.
     pub changes: Vec<Notice>,
 }
 
@@ -133,20 +133,20 @@ pub struct MachineView {
     pub memory_limit_bytes: Option<u64>,
 }
 
-/// Statistics of a broker or store for up to the last 24 hours, reset at startup. Each sample is an average over `step_ms`, oldest
-/// first.
+/// Statistics of a broker, queue or channel for up to the last 24 hours, reset at startup. Each sample is an average over `step_ms`,
+/// oldest first.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct History {
     /// Milliseconds between two samples.
     pub step_ms: u64,
-    /// Start time of the last sample, in milliseconds since 1970.
+    /// Start time of the most recent sample, in milliseconds since 1970.
     pub last: WallMs,
     /// Messages stored per second.
     pub stored: Vec<f64>,
     /// Messages delivered per second.
     pub delivered: Vec<f64>,
-    /// Messages stored.
+    /// Samples of the number of stored messages.
     pub depth: Vec<f64>,
 }
 
@@ -154,22 +154,22 @@ pub struct History {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct LinkOverview {
-    /// Name.
+    /// Name of the link.
     pub name: String,
-    /// The peer.
+    /// Name of the peer broker.
     pub to: String,
-    /// `running`, `calling` (connecting), `retrying`, `waiting` (for the peer to connect) or `stopped`.
+    /// State of the link: `running`, `calling` (connecting), `retrying`, `waiting` (for the peer to connect) or `stopped`.
     pub state: Cow<'static, str>,
     /// Time of the last state change, in milliseconds since 1970.
     pub since: WallMs,
     /// True if the peer is ActiveMQ.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub activemq: bool,
-    /// The reason why it is not running; empty while it is running.
+    /// Why the link is not running; empty while it is running.
     pub reason: String,
-    /// Messages confirmed by the peer per second.
+    /// Number of messages per second that the peer confirms.
     pub rate: f64,
-    /// Messages not yet sent over the link, or not yet confirmed.
+    /// Number of messages not yet sent over the link, or not yet confirmed.
     pub waits: u64,
     /// Age of the oldest waiting message, in milliseconds.
     pub oldest_ms: u64,
@@ -177,7 +177,7 @@ pub struct LinkOverview {
     pub next_call_in_ms: Option<u64>,
     /// Routing cost; the default is 1.
     pub cost: u16,
-    /// Recent values of `rate`, oldest first.
+    /// Recent samples of the link's message rate (`rate`), oldest first.
     pub samples: Vec<f64>,
 }
 
@@ -189,13 +189,13 @@ pub struct NetworkOverview {
     pub name: String,
     /// Short summary of the problems that require operator attention.
     pub headline: String,
-    /// The peers, sorted by name.
+    /// The brokers of the network, sorted by name.
     pub brokers: Vec<BrokerOverview>,
     /// All links in the network, with one entry per link.
     pub links: Vec<NetworkLink>,
     /// Alarms of all brokers, most severe first.
     pub alarms: Vec<Alarm>,
-    /// Recent events on all brokers, newest first.
+    /// Recent operator changes and alarms on all brokers, newest first.
     pub changes: Vec<Notice>,
 }
 
@@ -210,7 +210,7 @@ pub struct BrokerOverview {
     pub activemq: bool,
     /// Why the broker is not responding.
     pub reason: String,
-    /// Time of the last response, in milliseconds since 1970 on the queried broker's clock; 0 if never.
+    /// Time of the broker's last response, in milliseconds since 1970 by the clock of the broker that reports it; 0 if never.
     pub answered: WallMs,
     /// Number of links on the route to the broker; absent if there is no route.
     pub hops: Option<u32>,
@@ -223,19 +223,19 @@ pub struct BrokerOverview {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct NetworkLink {
-    /// Name of one end of the link: the first in alphabetical order.
+    /// Name of the broker at one end of the link: the first in alphabetical order.
     pub a: String,
-    /// Name of the other end of the link: the second in alphabetical order.
+    /// Name of the broker at the other end of the link: the second in alphabetical order.
     pub b: String,
-    /// `running`, `cut` or `stopped`.
+    /// State of the link: `running`, `cut` (down) or `stopped`.
     pub state: Cow<'static, str>,
     /// Time of the last state change, in milliseconds since 1970.
     pub since: WallMs,
-    /// The reason why it is not running; empty while it is running.
+    /// Why the link is not running; empty while it is running.
     pub reason: String,
-    /// Messages per second from `a` to `b`.
+    /// Messages per second from broker `a` to broker `b`.
     pub there: Option<f64>,
-    /// Messages per second from `b` to `a`.
+    /// Messages per second from broker `b` to broker `a`.
     pub back: Option<f64>,
     /// Number of messages waiting to cross the link, in both directions.
     pub waits: u64,
@@ -243,8 +243,8 @@ pub struct NetworkLink {
     pub oldest_ms: u64,
     /// Milliseconds until the next connection attempt, if one is scheduled.
     pub next_call_in_ms: Option<u64>,
-    /// The two ends of a failed link, if this link is part of the shortest alternative route between them.
+    /// If this link is on the shortest alternative route around a failed link: the two brokers of that failed link.
     pub detour: Option<(String, String)>,
-    /// Samples of the message rate in both directions, for the last two minutes.
+    /// Samples of the link's message rate in both directions, for the last two minutes.
     pub samples: Vec<f64>,
 }

@@ -25,21 +25,21 @@ pub enum DeletedRequest {
     },
 }
 
-/// A deleted store that can be restored.
+/// A deleted queue or channel that can be restored.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct DeletedView {
-    /// Unique number of this deleted store, to distinguish stores with the same name.
+    /// Unique number of this deleted queue or channel, to distinguish those with the same name.
     pub number: u64,
-    /// Queue or channel.
+    /// Whether the deleted object is a queue or a channel.
     pub kind: StoreKind,
-    /// Name before deletion.
+    /// Name of the queue or channel before it was deleted.
     pub name: Arc<str>,
     /// Number of messages, including scheduled messages.
     pub messages: u64,
-    /// Total size of the messages, in bytes.
+    /// Total size of the stored messages, in bytes.
     pub bytes: u64,
-    /// Time when the store will be removed permanently.
+    /// Time when the deleted queue or channel will be removed permanently.
     pub until: WallMs,
 }
 

@@ -62,9 +62,9 @@ pub enum Proposal {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Discard {
-    /// `queue` or `channel`.
+    /// Type of the destination: `queue` or `channel`.
     pub kind: StoreKind,
-    /// Name.
+    /// Name of the queue or channel.
     pub name: String,
     /// Number of messages that are removed immediately. For a byte limit, it is estimated from the average message size.
     pub messages: u64,

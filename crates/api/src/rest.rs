@@ -32,7 +32,7 @@ pub struct Problem {
     pub detail: Value,
 }
 
-/// Additional fields that are returned when a single object is created, changed or deleted.
+/// Additional response fields that are returned when a single object is created, changed or deleted.
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Remarks {
@@ -41,7 +41,7 @@ pub struct Remarks {
     pub warnings: Vec<String>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub differs: Vec<Difference>,
-    /// For a deleted object: the line of the configuration file that still defines it.
+    /// For a deleted object that the configuration file still defines: the line number of that definition.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub line: Option<usize>,
     /// For a deleted join: the number of events that it had not yet forwarded.
@@ -50,7 +50,7 @@ pub struct Remarks {
     /// For a user: the newly generated password.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub password: Option<String>,
-    /// For an accepted invitation: the other broker's permissions on this broker.
+    /// For an accepted invitation: a description of the other broker's permissions on this broker.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub may: Option<String>,
 }
@@ -67,7 +67,7 @@ pub struct Purged {
 pub struct Resent<S = Stuck> {
     pub resent: u64,
     pub stuck: Vec<S>,
-    /// The event id range to pass in the next request; null if no messages remain.
+    /// Event id to pass as `from` in the next request, to continue resending; null if no messages remain.
     pub next: Option<EventId>,
     pub to: EventId,
 }
@@ -96,7 +96,7 @@ pub struct ConfigDiff {
     /// Sections of the file whose changes require a restart.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub needs_restart: Vec<String>,
-    /// Stored messages that a reload would expire or evict.
+    /// Stored messages that reloading the configuration file would expire or evict.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub discards: Vec<crate::Discard>,
 }
@@ -111,7 +111,7 @@ pub struct Invited {
     pub warnings: Vec<String>,
     /// The invitation text, to be accepted on the invited broker.
     pub invitation: String,
-    /// The invited broker's permissions on this broker.
+    /// Description of the permissions that the invited broker has on this broker.
     pub may: String,
 }
 
@@ -153,7 +153,7 @@ pub struct Digest {
     pub sha256: String,
 }
 
-/// The result of comparing the streams of all brokers.
+/// The result of comparing the publish/subscribe streams of all brokers.
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct StreamCheck {
@@ -162,7 +162,7 @@ pub struct StreamCheck {
     pub unreachable: Vec<Unasked>,
 }
 
-/// A stream that is defined on some brokers but missing on others.
+/// A publish/subscribe stream that is defined on some brokers but missing on others.
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Missing {
@@ -207,14 +207,14 @@ pub struct StoreRow {
     pub waits: u64,
     /// Age of the oldest waiting message, in milliseconds.
     pub oldest_ms: u64,
-    /// Events stored.
+    /// Number of messages or events currently stored.
     pub depth: u64,
-    /// Highest event id at the time when `depth` was measured.
+    /// Highest event id assigned at the time when `depth` was measured.
     pub last_event_id: u64,
     pub bytes: u64,
     /// Messages stored per second.
     pub in_rate: f64,
-    /// Deliveries per second.
+    /// Messages delivered per second.
     pub out_rate: f64,
     pub consumers: usize,
     pub in_delivery: u64,
@@ -228,26 +228,26 @@ pub struct StoreRow {
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct ClientRow {
-    /// Connection number, encoded as a string because it exceeds the precision of a JavaScript number.
+    /// Id of the connection, encoded as a string because it exceeds the precision of a JavaScript number.
     pub id: String,
     pub name: String,
     pub user: String,
     pub address: String,
-    /// `amqp`, `mqtt`, `stomp` or `openwire`.
+    /// Protocol of the connection: `amqp`, `mqtt`, `stomp` or `openwire`.
     pub protocol: String,
-    /// Connection time, in milliseconds since 1970.
+    /// Time when the client connected, in milliseconds since 1970.
     pub since: u64,
-    /// Summary of the client's activity.
+    /// Summary of the destinations that the client sends to and receives from.
     pub does: String,
     /// Messages sent and received per second.
     pub rate: f64,
-    /// Unacknowledged deliveries.
+    /// Number of messages delivered to the client but not yet acknowledged.
     pub holds: u64,
-    /// Age of the oldest unacknowledged delivery, in milliseconds.
+    /// Age of the client's oldest unacknowledged delivery, in milliseconds.
     pub held_ms: u64,
     /// Health of the client: `info`, `warn` or `bad`.
     pub state: Severity,
-    /// Reason why the client needs attention, if any.
+    /// Why the client's state is `warn` or `bad`, if it is.
     pub why: String,
 }
 
@@ -255,30 +255,30 @@ pub struct ClientRow {
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct MemberView {
-    /// Identifying number.
+    /// Number that identifies the member in its cluster.
     pub member: u64,
-    /// Address.
+    /// URL at which the other members reach this member.
     pub address: String,
     /// The member's `[cluster] site`, if the cluster has sites.
     pub site: Option<String>,
-    /// `leader`, `voter` or `copy`.
+    /// Role of the member: `leader`, `voter`, or `copy` (non-voting).
     #[serde(deserialize_with = "word")]
     pub role: Word,
     /// Whether the member is responding.
     pub reached: bool,
-    /// Milliseconds since the last response.
+    /// Milliseconds since the member last responded.
     pub silent_ms: u64,
-    /// Replication lag, in log entries.
+    /// Number of log entries by which the member lags behind the leader.
     pub behind: u64,
     /// Whether the member last reported a full disk. A member stops responding while it can't write.
     pub disk_full: bool,
     pub priority: Option<u8>,
     pub version: Option<String>,
-    /// Highest record level that the member can read.
+    /// Highest journal format level (record level) that the member can read.
     pub level: Option<u8>,
-    /// Whether the member's event counts differ from the leader's.
+    /// Whether the member's message counts differ from the leader's, which indicates inconsistent data.
     pub differs: bool,
-    /// Host of a second process that is connecting as this member, if any.
+    /// Host of a duplicate process that is trying to connect with this member's identity, if any.
     pub twin: Option<std::net::IpAddr>,
     /// The findings of the leader.
     #[serde(flatten)]
@@ -289,13 +289,13 @@ pub struct MemberView {
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Concerns {
-    /// The first damage detected on the member's disk. Reported only for the leader.
+    /// Description of the first corruption detected on the member's disk. Reported only for the leader.
     pub damage: Option<String>,
     /// Settings in which the member's configuration file differs from the cluster's.
     pub file_differs: Option<Vec<String>>,
 }
 
-/// A stream's name and topic string on one broker.
+/// The name and topic string of a publish/subscribe stream on one broker.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct StreamAt {
@@ -304,7 +304,7 @@ pub struct StreamAt {
     pub topic_string: String,
 }
 
-/// Two streams whose topics overlap.
+/// Two publish/subscribe streams whose topic strings overlap.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Conflict {

@@ -13,7 +13,7 @@ pub struct SiteView {
     /// `active`, `standby`, or `switching` during a planned switch. A member without a leader reports `unknown` for other sites.
     #[serde(deserialize_with = "word")]
     pub role: Word,
-    /// Numbers of the members that belong to the site.
+    /// Ids of the cluster members that belong to the site.
     pub members: Vec<u64>,
     /// Number of responding members.
     pub reached: u64,
@@ -24,8 +24,8 @@ pub struct SiteView {
     /// although `replication` is `sync`). The active site reports `degraded` if there is no standby.
     #[serde(deserialize_with = "word")]
     pub replication: Word,
-    /// Generation number of the data: 0 before any takeover, otherwise the takeover time in seconds since 1970 followed by a
-    /// three-digit member id.
+    /// Generation of the site's data, which rises with each forced takeover: 0 initially, then the takeover time in seconds since 1970
+    /// followed by a three-digit member id.
     pub generation: u64,
 }
 
@@ -35,11 +35,11 @@ pub struct SiteView {
 pub struct SiteSwitch {
     /// Whether this is a forced takeover, because the active site is unreachable.
     pub forced: bool,
-    /// For a forced switch: the member with the newest data.
+    /// For a forced switch: the id of the member with the newest data.
     pub member: Option<u64>,
-    /// The time up to which the member has all confirmed messages, in milliseconds since 1970. Later messages may be lost.
+    /// Time up to which the member has replicated all confirmed messages, in milliseconds since 1970. Later messages may be lost.
     pub complete_at: Option<u64>,
-    /// The time since `complete_at`, in milliseconds.
+    /// Time elapsed since `complete_at`, in milliseconds.
     pub age_ms: Option<u64>,
     /// Members of the site that did not respond. They must rejoin the cluster.
     pub missing: Vec<u64>,

@@ -37,16 +37,16 @@ pub enum TopicRequest {
 /// The effective value of a topic setting, and the topic object that it is inherited from.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Inherited<T> {
-    /// The effective value.
+    /// Value of the setting that applies to the topic.
     pub value: T,
-    /// The topic object that sets the value, if any.
+    /// Name of the topic object from which the value is inherited, if any.
     pub from: Option<String>,
 }
 
 /// The state of a topic.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct TopicView {
-    /// The topic string.
+    /// The topic string (the topic's full name).
     pub topic: String,
     /// Name of the topic object that has this topic string, if any.
     pub object: Option<String>,
@@ -56,7 +56,7 @@ pub struct TopicView {
     pub publish: Inherited<Switch>,
     /// Whether applications may subscribe to the topic.
     pub subscribe: Inherited<Switch>,
-    /// Publication scope.
+    /// Whether the topic's publications stay on this broker or reach all linked brokers.
     pub scope: Inherited<Reach>,
     /// Maximum time to live of publications, in milliseconds; 0: no limit.
     pub max_expiry_ms: Inherited<u64>,
@@ -72,11 +72,11 @@ pub struct TopicView {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct MatchView {
-    /// The subscription as `owner/name`, or the name of a peer broker.
+    /// The subscription as `owner/name`, or the name of a peer broker that subscribes to the topic.
     pub subscription: String,
     /// The subscription's filter that matches the topic.
     pub filter: String,
-    /// Destination queue, if any.
+    /// Queue to which the subscription copies publications, if any.
     pub to: Option<String>,
     /// Whether the subscription receives the topic's publications.
     pub gets: bool,

@@ -30,9 +30,9 @@ pub struct TransactionView {
     pub client: String,
     /// Time when the branch was prepared.
     pub prepared: WallMs,
-    /// Messages that will be stored on commit.
+    /// Number of sent messages that will be stored on commit.
     pub sends: u64,
-    /// Messages that will be acknowledged on commit. They are locked until then.
+    /// Number of messages that will be acknowledged on commit. They are locked until then.
     pub acknowledgements: u64,
     /// Queues and topics involved in the transaction. Long lists are truncated.
     pub destinations: Vec<String>,

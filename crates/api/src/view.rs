@@ -267,14 +267,14 @@ pub enum Response {
 #[serde(default, bound(serialize = "S: Serialize", deserialize = "S: Described"))]
 #[schemars(bound = "S: Default")]
 pub struct StoreView<S = SettingsView> {
-    /// Name.
+    /// Name of the queue or channel.
     pub name: String,
-    /// `channel` or `queue`.
+    /// Type of the destination: `channel` or `queue`.
     pub kind: StoreKind,
     /// Whether this answer made it.
     #[schemars(skip)]
     pub created: bool,
-    /// Unique id that identifies this store as the origin of its events.
+    /// Unique id that identifies this queue or channel as the origin of its events.
     pub store_uid: String,
     /// Creator: `broker`, `configuration`, `operator`, or `first-use` (auto-created).
     #[serde(deserialize_with = "word")]
@@ -290,7 +290,7 @@ pub struct StoreView<S = SettingsView> {
     /// The starting point for a change of single settings.
     #[serde(skip)]
     pub inheritance: postroad_model::inherit::Inheritance,
-    /// Events stored.
+    /// Number of messages or events currently stored.
     pub depth: u64,
     /// Size of the stored messages in bytes, including scheduled messages.
     pub bytes: u64,
@@ -298,23 +298,23 @@ pub struct StoreView<S = SettingsView> {
     pub first_event_id: EventId,
     /// Highest event id assigned so far; 0 if none.
     pub last_event_id: EventId,
-    /// Attached consumers.
+    /// Number of attached consumers.
     pub consumers: usize,
     /// Number of attached producers.
     pub producers: usize,
-    /// Unacknowledged deliveries.
+    /// Number of messages delivered to consumers but not yet acknowledged.
     pub in_delivery: u64,
-    /// Messages that match no attached consumer's selector.
+    /// Number of messages that match no attached consumer's selector.
     pub stranded: u64,
-    /// Messages scheduled for later delivery.
+    /// Number of messages scheduled for later delivery.
     pub scheduled: u64,
     /// Number of undeliverable events that remain here because the dead-letter queue is full.
     pub blocked: usize,
-    /// Purges in progress.
+    /// Purge jobs in progress on this queue or channel.
     pub jobs: Vec<JobView>,
     /// Warnings about settings that are valid but probably unintended.
     pub warnings: Vec<String>,
-    /// Differences from the configuration file; only in responses for a single object.
+    /// Settings that differ from the configuration file; only in responses for a single object.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub differs: Vec<Difference>,
     /// Events that were expired, evicted or refused as duplicates.
@@ -322,13 +322,13 @@ pub struct StoreView<S = SettingsView> {
     pub counters: StoreCounters,
 }
 
-/// A purge or store deletion that runs in batches.
+/// A background job that purges or deletes a queue, channel or named object in batches.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct JobView {
-    /// Identifying number.
+    /// Number that identifies the job.
     pub id: u64,
-    /// `purge` or `delete`.
+    /// Type of the job: `purge` or `delete`.
     #[serde(deserialize_with = "word")]
     pub kind: Word,
     /// Name of the queue or channel, or `CHANNEL::NAME` for a named object.
@@ -339,9 +339,9 @@ pub struct JobView {
     pub to: Option<EventId>,
     /// The purge's selector, if any.
     pub filter: Option<String>,
-    /// Id of the next event to process.
+    /// Id of the next event that the job will process.
     pub at: EventId,
-    /// Events removed so far.
+    /// Number of events removed so far.
     pub removed: u64,
 }
 
@@ -359,27 +359,27 @@ pub enum SettingsView {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct StoreCounters {
-    /// Events stored.
+    /// Total number of events that have been stored.
     pub stored_total: u64,
-    /// Deliveries sent.
+    /// Number of deliveries to consumers.
     pub delivered_total: u64,
-    /// Events acknowledged by a queue's consumers.
+    /// Number of messages that the queue's consumers have acknowledged.
     pub acked_total: u64,
-    /// Redeliveries sent.
+    /// Number of redeliveries to consumers.
     pub redelivered_total: u64,
-    /// Deliveries returned by consumers, whether or not they count as failed attempts.
+    /// Number of deliveries that consumers returned, whether or not they count as failed attempts.
     pub returned_total: u64,
-    /// Events expired.
+    /// Number of events that have expired.
     pub expired_total: u64,
-    /// Events evicted by the capacity limit.
+    /// Number of events evicted by the capacity limit.
     pub evicted_total: u64,
-    /// Publish attempts refused.
+    /// Number of send or publish attempts that were refused.
     pub refused_total: u64,
-    /// Messages dropped as duplicates by message-id.
+    /// Number of messages dropped as duplicates, based on their message-id.
     pub deduplicated_total: u64,
-    /// Events dead-lettered from this store.
+    /// Number of events dead-lettered from this queue or channel.
     pub dead_lettered_total: u64,
-    /// Events that were older than the duplicate detection window.
+    /// Number of events that arrived too late for duplicate detection, because they were older than its window.
     pub undecidable_total: u64,
 }
 
@@ -389,11 +389,11 @@ pub struct StoreCounters {
 pub struct ObjectView {
     /// Identifier in the form `owner/name`, percent-encoded.
     pub id: String,
-    /// Name.
+    /// Name of the named object.
     pub name: String,
     /// The owner: `native` if an operator or the configuration created the object, otherwise `client:ID`.
     pub owner: String,
-    /// The channel name.
+    /// Name of the channel to which the named object belongs.
     pub channel: String,
     /// The first 20 topic filters of an MQTT session. Long filters are truncated.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -401,7 +401,7 @@ pub struct ObjectView {
     /// Whether this answer made it.
     #[schemars(skip)]
     pub created: bool,
-    /// How the object was created.
+    /// How the object was created: by an operator, the configuration file, the broker or auto-creation.
     #[serde(deserialize_with = "word")]
     pub created_by: Word,
     /// Its settings.
@@ -415,24 +415,24 @@ pub struct ObjectView {
     /// The starting point for a change of single settings.
     #[serde(skip)]
     pub inheritance: postroad_model::inherit::Inheritance,
-    /// The selector inherited from the consumers, if the shared object has no selector of its own.
+    /// For a shared named object without a selector of its own: the selector that it adopted from its consumers.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub bound_selector: Option<String>,
-    /// The event id up to which all events are acknowledged.
+    /// Event id up to which the named object has acknowledged all events.
     pub last_event_id: EventId,
-    /// Unacknowledged events; -1 if the object is not shared.
+    /// Number of unacknowledged events; -1 if the named object is not shared.
     pub outstanding_events: i64,
-    /// Exact number of unacknowledged events.
+    /// Exact number of events that the named object has not yet acknowledged.
     pub backlog: u64,
-    /// Unacknowledged deliveries.
+    /// Number of events delivered to consumers but not yet acknowledged.
     pub in_delivery: u64,
-    /// Events that the consumer rejected, or that its selector skipped.
+    /// Number of events that remain unconsumed, because the consumer rejected them or its selector did not match them.
     pub stranded: u64,
-    /// Pending events that were removed before delivery.
+    /// Number of events that were removed from the backlog before they were delivered.
     pub skipped_events: u64,
-    /// Redeliveries sent.
+    /// Number of redeliveries to consumers.
     pub redelivered: u64,
-    /// Events dead-lettered.
+    /// Number of events that were dead-lettered.
     pub dead_lettered: u64,
     /// Deliveries since the start.
     #[serde(skip)]
@@ -442,15 +442,15 @@ pub struct ObjectView {
     pub acknowledged: u64,
     /// Age of the oldest event in the backlog, in milliseconds.
     pub oldest_ms: Option<u64>,
-    /// Time of the last delivery to a consumer, if any since the broker started.
+    /// Time of the last delivery to a consumer; absent if there was none since the broker started.
     pub last_read_time: Option<WallMs>,
-    /// Time of the channel's latest event, if any since the broker started.
+    /// Time when the channel last stored an event; absent if it has stored none since the broker started.
     pub last_write_time: Option<WallMs>,
-    /// Attached consumers.
+    /// The consumers that are attached to the named object.
     #[serde(rename(deserialize = "attached_consumers"))]
     #[schemars(skip)]
     pub consumers: Vec<ConsumerView>,
-    /// Purges in progress.
+    /// Purge jobs in progress on this named object.
     pub jobs: Vec<JobView>,
 }
 
@@ -460,9 +460,9 @@ pub struct ObjectView {
 pub struct ConsumerView {
     /// Client id.
     pub client_id: String,
-    /// Network address.
+    /// Network address of the consumer's client.
     pub address: String,
-    /// Remaining link credit: the number of further messages that the consumer accepts.
+    /// Remaining link credit: how many more messages the consumer can accept.
     pub window: u64,
 }
 
@@ -470,27 +470,27 @@ pub struct ConsumerView {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct JoinView {
-    /// Name.
+    /// Name of the join.
     pub name: String,
     /// Whether this answer made it.
     #[schemars(skip)]
     pub created: bool,
-    /// How the object was created.
+    /// How the object was created: by an operator, the configuration file, the broker or auto-creation.
     #[serde(deserialize_with = "word")]
     pub made_by: Word,
     /// Its settings.
     #[serde(flatten, deserialize_with = "settings")]
     #[schemars(skip)]
     pub settings: JoinSettings,
-    /// Current state.
+    /// Current state of the join.
     pub state: JoinState,
-    /// The reason why it is not running; empty while it is running.
+    /// Why the join is not running; empty while it is running.
     pub reason: String,
     /// Id of the last source event that the join has fully processed.
     pub cursor: u64,
-    /// Source events not yet forwarded.
+    /// Number of source events that the join has not yet forwarded.
     pub lag_events: u64,
-    /// Differences from the configuration file; only in responses for a single object.
+    /// Settings that differ from the configuration file; only in responses for a single object.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub differs: Vec<Difference>,
     /// Counters.
@@ -502,23 +502,23 @@ pub struct JoinView {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct JoinCounters {
-    /// Events stored at the destination.
+    /// Number of events that the join has stored at the destination.
     pub forwarded_total: u64,
-    /// Events that did not match the filter.
+    /// Number of events that did not match the join's filter.
     pub filtered_total: u64,
-    /// Events dropped as duplicates at the destination.
+    /// Number of events dropped as duplicates at the destination.
     pub duplicate_total: u64,
-    /// Events stopped by the hop limit.
+    /// Number of events not forwarded because they reached the hop limit.
     pub hop_stopped_total: u64,
-    /// Events skipped because they had already passed through the destination.
+    /// Number of events skipped because they had already passed through the destination.
     pub split_horizon_total: u64,
-    /// Events that expired.
+    /// Number of events that expired before the join forwarded them.
     pub expired_total: u64,
-    /// Events that the destination refused permanently.
+    /// Number of events that the destination refused permanently, and that were dead-lettered.
     pub dead_lettered_total: u64,
-    /// Retries because the destination was blocked.
+    /// Number of forwarding retries while the destination was blocked.
     pub retried_total: u64,
-    /// Hop limit updates ignored because the event was already removed.
+    /// Number of updates to an event's remaining hops that were ignored, because the event was already removed.
     pub hop_refresh_missed_total: u64,
 }
 
@@ -527,12 +527,12 @@ pub struct JoinCounters {
 #[serde(default, bound(deserialize = "S: Described"))]
 #[schemars(bound = "S: Default")]
 pub struct DefinitionView<S = Definition> {
-    /// Name.
+    /// Name of the defined object.
     pub name: String,
     /// Whether this answer made it.
     #[serde(skip)]
     pub created: bool,
-    /// How the object was created.
+    /// How the object was created: by an operator, the configuration file, the broker or auto-creation.
     #[serde(deserialize_with = "word")]
     pub made_by: Word,
     /// Its kind, and its settings.
@@ -546,10 +546,10 @@ pub struct DefinitionView<S = Definition> {
     /// For a bridge: its state.
     #[serde(skip)]
     pub bridge: Option<Box<crate::BridgeView>>,
-    /// Reasons why the definition can't be resolved; only in responses for a single object.
+    /// Problems that prevent the definition from resolving, such as a missing target; only in responses for a single object.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
-    /// Differences from the configuration file; only in responses for a single object.
+    /// Settings that differ from the configuration file; only in responses for a single object.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub differs: Vec<Difference>,
 }
@@ -558,35 +558,36 @@ pub struct DefinitionView<S = Definition> {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct LinkView {
-    /// Current state.
+    /// Current state of the link.
     pub state: LinkState,
     /// Time of the last state change, in milliseconds since 1970.
     pub since: u64,
-    /// The reason why it is not running; empty while it is running.
+    /// Why the link is not running; empty while it is running.
     pub reason: String,
-    /// A warning for the operator, or empty. Cleared when the link is started or altered.
+    /// The link's latest warning, or empty. Cleared when the link is started or altered.
     pub warning: String,
-    /// Explanation, present only if the filters of the two brokers together block all queues and topics.
+    /// Warning text, present only if the include and exclude filters of the two brokers together block all queues and topics.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub blocked: String,
-    /// The current or most recent peer broker.
+    /// The peer broker that is connected, or was most recently connected.
     pub neighbour: Option<NeighbourView>,
-    /// `at least once (ActiveMQ)` for a link to ActiveMQ. Empty for other links, which deliver each message exactly once.
+    /// Delivery guarantee: `at least once (ActiveMQ)` for a link to ActiveMQ. Empty for other links, which deliver each message exactly
+    /// once.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub delivery: String,
-    /// Messages that the peer has confirmed on this link since this broker started.
+    /// Number of messages that the peer has confirmed on this link since this broker started.
     pub forwarded_total: u64,
-    /// Messages from the peer that were dropped as duplicates.
+    /// Number of messages from the peer that were dropped as duplicates.
     pub duplicates_total: u64,
     /// Milliseconds until the next connection attempt, if one is scheduled.
     pub next_call_in_ms: Option<u64>,
-    /// Messages not yet sent to the peer.
+    /// Number of messages not yet sent to the peer broker.
     pub waiting: u64,
-    /// Messages sent but not yet confirmed.
+    /// Number of messages sent but not yet confirmed.
     pub given: u64,
     /// Age of the oldest waiting or unconfirmed message, in milliseconds.
     pub oldest_ms: Option<u64>,
-    /// The queues forwarded over the link, sorted by name.
+    /// Forwarding state of each queue on the link, sorted by name.
     pub flows: Vec<FlowView>,
 }
 
@@ -594,26 +595,26 @@ pub struct LinkView {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct NeighbourView {
-    /// Name.
+    /// Name of the peer broker.
     pub name: String,
-    /// Identifier.
+    /// Unique id of the peer broker.
     pub id: String,
     /// Remote network address.
     pub address: String,
-    /// Network features that the peer's release does not support.
+    /// Features that are unavailable on this link, because the peer's release does not support them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub lacks: Vec<String>,
 }
 
-/// The forwarding state of one queue on a link.
+/// The state of forwarding one queue's messages over a link.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct FlowView {
-    /// The queue.
+    /// Name of the forwarded queue.
     pub queue: String,
-    /// Messages not yet sent to the peer.
+    /// Number of messages not yet sent to the peer broker.
     pub waiting: u64,
-    /// Messages sent but not yet confirmed.
+    /// Number of messages sent but not yet confirmed.
     pub given: u64,
     /// Age of the oldest waiting or unconfirmed message, in milliseconds.
     pub oldest_ms: Option<u64>,
@@ -627,7 +628,7 @@ pub struct FlowView {
 pub struct Stuck {
     /// Event id of the dead letter in its queue.
     pub id: EventId,
-    /// The reason.
+    /// Why the dead letter could not be resent.
     pub reason: String,
 }
 
@@ -635,14 +636,14 @@ pub struct Stuck {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct NetworkBrokerView {
-    /// Name.
+    /// Name of the broker.
     pub name: String,
-    /// Identifier.
+    /// Unique id of the broker.
     pub id: String,
     /// True for an ActiveMQ broker. Its links provide at-least-once delivery.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub activemq: bool,
-    /// True if this broker is a leaf and the listed broker is one of its hubs. Only hubs list the whole network.
+    /// True if the responding broker is a leaf and the listed broker is one of its hubs. Only hubs know the whole topology.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub hub: bool,
     /// The link to the next hop on the shortest route; absent if there is no route.
@@ -665,7 +666,7 @@ pub struct NetworkLinkView {
     pub to: String,
     /// Routing cost; the default is 1.
     pub cost: u16,
-    /// Whether messages are forwarded from `broker` to `to`.
+    /// Whether the link forwards messages from the reporting broker (`broker`) to its peer (`to`).
     pub sends: bool,
 }
 
@@ -673,10 +674,10 @@ pub struct NetworkLinkView {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct DemandView {
-    /// `queue`, `topic` or `channel`.
+    /// Type of the destination: `queue`, `topic` or `channel`.
     #[serde(deserialize_with = "word")]
     pub kind: Word,
-    /// Name.
+    /// Name of the queue, topic or channel.
     pub name: String,
     /// The broker that has the consumers.
     pub broker: String,
@@ -690,7 +691,7 @@ pub struct DemandView {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct EventView {
-    /// Identifier.
+    /// Event id in its queue or channel.
     pub id: EventId,
     /// Time when the event was stored, in milliseconds since 1970.
     pub arrived: u64,
@@ -704,16 +705,16 @@ pub struct EventView {
     pub in_delivery: bool,
     /// Number of previous failed delivery attempts.
     pub delivery_count: u32,
-    /// The failed attempts that count toward `max_delivery_attempts`.
+    /// Number of failed delivery attempts that count toward `max_delivery_attempts`.
     pub counted_attempts: u32,
     /// Number of attempts after which the message is dead-lettered; absent if unlimited, and for channel events.
     pub max_attempts: Option<u32>,
-    /// The store that first received the message, and its event id in that store.
+    /// The queue or channel that first received the message, and its event id there.
     pub origin: String,
-    /// Ids of the brokers that the message has passed through, starting with its entry broker.
+    /// Ids of the brokers that the message has passed through, starting with the one that first received it.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub passed: Vec<String>,
-    /// Number of hops that the event may still take; absent if unlimited.
+    /// Number of further joins through which the event may be forwarded; absent if unlimited.
     pub hop_budget: Option<u8>,
     /// Message size in bytes.
     pub size: u64,
@@ -721,11 +722,11 @@ pub struct EventView {
     pub destination: Option<String>,
     /// The dead-letter header, if any.
     pub dead_letter: Option<DeadLetterView>,
-    /// Whether the event is a duplicate that an archive join recorded.
+    /// Whether the event is a duplicate that an archive join stored in this queue.
     pub archive_duplicate: bool,
     /// Message id as text, if any.
     pub message_id: Option<String>,
-    /// Application properties as text values.
+    /// The application properties, with their values converted to text.
     #[serde(deserialize_with = "pairs")]
     #[schemars(with = "BTreeMap<String, String>")]
     pub properties: Vec<(String, String)>,
@@ -734,16 +735,16 @@ pub struct EventView {
     /// The beginning of a binary body, in hexadecimal.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub body_hex: Option<String>,
-    /// The entries of a map body, as text values.
+    /// The entries of a map message's body, with their values converted to text.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub body_map: Option<BTreeMap<String, String>>,
-    /// Other AMQP properties as text values, such as `correlation_id` and `reply_to`.
+    /// Other AMQP properties, such as `correlation_id` and `reply_to`, with their values converted to text.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub headers: BTreeMap<String, String>,
-    /// Message annotations as text values.
+    /// The message annotations, with their values converted to text.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub annotations: BTreeMap<String, String>,
-    /// Whether the view is incomplete: a string was truncated to 4 KiB, or properties were omitted.
+    /// Whether this representation is incomplete: a string was truncated to 4 KiB, or properties were omitted.
     pub cut: bool,
 }
 
@@ -816,13 +817,13 @@ pub struct ScheduledView {
     pub size: u64,
     /// Message id as text, if any.
     pub message_id: Option<String>,
-    /// Application properties as text values.
+    /// The application properties, with their values converted to text.
     #[serde(deserialize_with = "pairs")]
     #[schemars(with = "BTreeMap<String, String>")]
     pub properties: Vec<(String, String)>,
     /// The message body, if it is text.
     pub body: Option<String>,
-    /// Whether the view is incomplete: a string was truncated to 4 KiB, or properties were omitted.
+    /// Whether this representation is incomplete: a string was truncated to 4 KiB, or properties were omitted.
     pub cut: bool,
 }
 
@@ -836,11 +837,11 @@ pub struct DeadLetterView {
     pub dest: String,
     /// Broker of the original destination, if the message was addressed to a named broker.
     pub dest_broker: Option<String>,
-    /// Event id in the original store.
+    /// Event id that the message had in its original queue or channel.
     pub event_id: EventId,
     /// The named object that the message was intended for.
     pub named_object: Option<String>,
-    /// The address that the sender specified. Present only if the sender was connected to this broker.
+    /// The address to which the message was sent. Present only if the sender was connected to this broker.
     pub address: Option<String>,
     /// The broker component that dead-lettered the message.
     pub component: String,
@@ -856,9 +857,9 @@ pub struct DeadLetterView {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct StatusView {
-    /// Name.
+    /// Name of the broker.
     pub name: String,
-    /// Identifier.
+    /// Unique id of the broker.
     pub broker_id: String,
     /// The value of `[broker] compatibility` in effect, such as `0.3`.
     pub compatibility: String,
@@ -882,27 +883,27 @@ pub struct StatusView {
     pub links_down: Vec<String>,
     /// The names of the links that have a warning.
     pub links_warned: Vec<String>,
-    /// Non-empty transmission queues that no link serves, including those waiting for a route.
+    /// Transmission queues that contain messages but that no link serves, including those waiting for a route.
     pub unserved: Vec<String>,
-    /// Subscriptions stopped by a missing permission; at most 100 are listed.
+    /// Subscriptions that are stopped because their user lacks a permission; at most 100 are listed.
     pub stopped: Vec<StoppedView>,
-    /// Offline brokers for whose subscribers this broker stores messages.
+    /// Offline brokers with durable subscribers, for which this broker stores messages.
     pub absent: Vec<AbsentView>,
     /// Exclusive queues and queues with message groups that are waiting for another broker; at most 100 are listed.
     pub blocked: Vec<BlockedView>,
-    /// Whether this standalone broker refuses messages because it is running in place of a cluster member that lost its disk.
+    /// Whether this standalone broker refuses messages, because it has started with an empty disk in place of a cluster member.
     pub is_lost_member: bool,
-    /// XA transactions that were prepared more than a minute ago.
+    /// Number of in-doubt XA transactions: those prepared more than a minute ago.
     pub in_doubt: u64,
     /// QoS 0 messages dropped for slow MQTT clients since the broker started.
     pub mqtt_dropped_total: u64,
     /// Number of named objects.
     pub named_objects: usize,
-    /// Total events in all stores.
+    /// Total number of events in all queues and channels.
     pub events: u64,
-    /// Number of stored messages. A message in several stores counts once.
+    /// Number of stored messages. A message that is in several queues or channels is counted once.
     pub messages: usize,
-    /// Total size of the messages, in bytes.
+    /// Total size of the stored messages, in bytes.
     pub message_bytes: u64,
     /// Size of the messages currently in memory, in bytes.
     pub message_memory: u64,
@@ -910,7 +911,7 @@ pub struct StatusView {
     pub message_memory_limit: u64,
     /// Whether publishers are refused because the disk is full.
     pub disk_full: bool,
-    /// Time that the journal has been stalled, in milliseconds; 0 if it is not stalled. During a stall, other statistics include
+    /// Duration of the current stall of journal writes, in milliseconds; 0 if there is none. During a stall, other statistics include
     /// writes that are not yet on disk.
     pub journal_wait_ms: u64,
     /// Broker-wide resource limits and their usage.
@@ -919,7 +920,7 @@ pub struct StatusView {
     pub dead_letter_queue: String,
     /// Maximum message size in bytes.
     pub max_message_bytes: u64,
-    /// Running purges and deletions of stores.
+    /// Purge and deletion jobs in progress.
     pub jobs: Vec<JobView>,
 }
 
@@ -927,15 +928,15 @@ pub struct StatusView {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct BudgetView {
-    /// Budget name. Names ending in `_bytes` are sizes; all others are counts.
+    /// Name of the resource limit. Names ending in `_bytes` are sizes; all others are counts.
     pub name: String,
     /// Current usage, in the same unit as `limit`.
     pub used: u64,
-    /// The limit. Requests that would exceed it are refused.
+    /// Maximum usage of the resource. Requests that would exceed it are refused.
     pub limit: u64,
-    /// The largest consumers of this resource. Listed only when usage is near the limit.
+    /// The largest users of this resource. Listed only when usage is near the limit.
     pub largest: Vec<BudgetShare>,
-    /// Suggested action. Present only when usage is near the limit.
+    /// Suggested action to reduce usage or raise the limit. Present only when usage is near the limit.
     pub remedy: String,
 }
 
@@ -947,25 +948,25 @@ impl BudgetView {
     }
 }
 
-/// The share of a resource limit that one store, client or object type uses.
+/// The amount of a limited resource that one queue, channel, client or object type uses.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct BudgetShare {
-    /// Name.
+    /// Name of the queue, channel, client or object type.
     pub name: String,
     /// Amount of the resource in use.
     pub used: u64,
 }
 
-/// A definition that is stopped, such as a subscription whose user lacks a permission.
+/// An object that the broker has stopped, such as a subscription whose user lacks a permission.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct StoppedView {
-    /// Object type.
+    /// Type of the object, such as `queue` or `link`.
     pub noun: String,
-    /// Definition name; `TOPIC::QUEUE` for a subscription.
+    /// Name of the stopped object; `TOPIC::QUEUE` for a subscription.
     pub name: String,
-    /// The reason.
+    /// Why the object is stopped.
     pub reason: String,
 }
 
@@ -973,20 +974,20 @@ pub struct StoppedView {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct RightView {
-    /// The user.
+    /// Name of the user whose permission was checked.
     pub user: String,
-    /// The user's groups.
+    /// Groups to which the user belongs.
     pub groups: Vec<String>,
-    /// The permission.
+    /// The permission that was checked.
     #[serde(deserialize_with = "word")]
     pub right: Word,
-    /// The resource.
+    /// The queue, topic or broker for which the permission was checked.
     pub on: String,
     /// Whether the permission is granted.
     pub allowed: bool,
-    /// The ACL entry that applies.
+    /// The ACL entry that decided the result.
     pub entry: Option<String>,
-    /// The resource names that were searched for an ACL entry, most specific first.
+    /// Names of the resources that were searched for an ACL entry, most specific first.
     pub looked_at: Vec<String>,
     /// The reason for the decision.
     pub reason: String,

@@ -16,9 +16,9 @@ pub const OWN: &str = "own_keys";
 /// A thing as the configuration file defines it.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Written {
-    /// Object type.
+    /// Type of the object, such as `queue` or `link`.
     pub noun: Noun,
-    /// The name of the definition; `CHANNEL::NAME` for a named object.
+    /// Name of the object; `CHANNEL::NAME` for a named object.
     pub name: String,
     /// The settings in the file, as they are held. A setting that is missing has its default.
     pub settings: Members,
@@ -74,25 +74,25 @@ pub struct Comparison {
 pub struct Change {
     /// The name of the setting.
     pub setting: String,
-    /// The previous value.
+    /// Value of the setting before the change.
     pub from: Value,
-    /// The new value.
+    /// Value of the setting after the change.
     pub to: Value,
 }
 
 /// A difference between the running broker and its configuration file.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Difference {
-    /// The type of the definition.
+    /// Type of the defined object, such as `queue` or `link`.
     #[schemars(with = "String")]
     pub noun: Noun,
-    /// The name of the definition; `CHANNEL::NAME` for a named object.
+    /// Name of the object; `CHANNEL::NAME` for a named object.
     pub name: String,
-    /// Setting name; absent if the definition exists only in the file or only on the broker.
+    /// Name of the setting that differs; absent if the whole object exists only in the file or only on the broker.
     pub setting: Option<String>,
     /// The value in the file, or the default if the file does not set it, in the file's syntax.
     pub file: Value,
-    /// The value currently in effect.
+    /// The setting's value in the running broker.
     pub runs: Value,
     /// Line number of the setting, if the file sets it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -115,9 +115,9 @@ pub struct Reload {
     pub refused: Vec<Refused>,
     /// Sections of the file whose changes take effect after a restart.
     pub needs_restart: Vec<String>,
-    /// The number of settings that differ from the file, because operators changed them.
+    /// Number of settings that differ from the file, because operators changed them at run time.
     pub differences: usize,
-    /// Changed settings outside definitions, such as `log.level`.
+    /// Broker-wide settings that have changed, such as `log.level`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub settings: Vec<Change>,
     /// Stored messages that the changes expire or evict.
@@ -125,13 +125,13 @@ pub struct Reload {
     pub discards: Vec<crate::Discard>,
 }
 
-/// The type and name of a definition.
+/// The type and name of a defined object, such as a queue or link.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Thing {
-    /// Object type.
+    /// Type of the object, such as `queue` or `link`.
     #[schemars(with = "String")]
     pub noun: Noun,
-    /// The name of the definition; `CHANNEL::NAME` for a named object.
+    /// Name of the object; `CHANNEL::NAME` for a named object.
     pub name: String,
 }
 
@@ -154,7 +154,7 @@ pub struct Refused {
     pub thing: Thing,
     /// Line number of the definition in the configuration file.
     pub line: usize,
-    /// Stable, machine-readable code.
+    /// Stable, machine-readable error code.
     pub code: String,
     /// Description of the error, and the suggested action.
     pub message: String,

@@ -118,8 +118,10 @@ impl Amqp {
             match event {
                 Event::RemoteOpen(open) => self.opened(&open),
                 Event::RemoteAttach { link, .. } => {
-                    let error =
-                        AmqpError::new(condition::NOT_ALLOWED, "a bridge does not accept incoming links");
+                    let error = AmqpError::new(
+                        condition::NOT_ALLOWED,
+                        "a bridge does not accept AMQP links initiated by the server",
+                    );
                     // It fails only for a link or a connection that is gone.
                     let _ = self.connection.refuse_attach(link, error);
                 }
@@ -357,9 +359,10 @@ impl Amqp {
             Some(DeliveryState::Modified { undeliverable_here: true, .. }) => {
                 Outcome::Failed(Failure::Denied, "the server marked the message as undeliverable".into())
             }
-            Some(DeliveryState::Released | DeliveryState::Modified { .. }) => {
-                Outcome::Failed(Failure::Unexplained, "the server keeps releasing messages".into())
-            }
+            Some(DeliveryState::Released | DeliveryState::Modified { .. }) => Outcome::Failed(
+                Failure::Unexplained,
+                "the server repeatedly releases messages instead of accepting them".into(),
+            ),
             _ if settled => Outcome::Failed(
                 Failure::Unexplained,
                 "the server is settling messages without accepting them".into(),

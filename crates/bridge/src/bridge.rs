@@ -231,7 +231,7 @@ impl Bridge {
         drop(status);
         if retries {
             self.end(&Loss::plain(
-                "the server accepted a login without bridge_mode: reconnecting to enable it",
+                "bridge login succeeded without bridge_mode: reconnecting with bridge_mode enabled",
             ));
             self.cx.status.lock().has_culprit = true;
         } else {
@@ -263,7 +263,7 @@ impl Bridge {
                     tracing::warn!(
                         bridge = cx.setup.name,
                         reason = text,
-                        "the server lost a bridge's MQTT session, or shortened its expiry"
+                        "the remote server lost a bridge's MQTT session, or shortened its expiry interval"
                     );
                     let earlier = &status.session_warning;
                     status.session_warning =

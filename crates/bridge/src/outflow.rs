@@ -332,7 +332,7 @@ impl Outflow {
                 cx.counters.looped_total += 1;
                 if self.is_queue {
                     cx.warn(format!(
-                        "a message remains in {}: sending it back to this server would create a loop",
+                        "a message remains in {}: it came from this server, and sending it back would create a loop",
                         self.outlet.address
                     ));
                 }

@@ -188,7 +188,7 @@ impl State {
                 }
             }
             Event::RemoteAttach { link, .. } => {
-                let error = AmqpError::new(NOT_IMPLEMENTED, "this client does not accept incoming links");
+                let error = AmqpError::new(NOT_IMPLEMENTED, "this client refuses broker-initiated links");
                 let _ = self.connection.refuse_attach(link, error);
                 self.touch();
             }

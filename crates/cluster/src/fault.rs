@@ -64,8 +64,8 @@ pub enum Fault {
     /// The leader was elected without entries that are safe here, by a member that had lost them.
     #[error(
         "the cluster has lost confirmed entries that this member still has (at least {from} to {safe}): member {leader} was elected \
-         leader by a member with an outdated data directory. Keep this data directory, and run 'postroad recover' on it to consume \
-         its messages. Rejoin the cluster with a new directory"
+         leader with the vote of a member whose data directory was outdated. Keep this data directory, and run 'postroad recover' on \
+         it to consume its messages. Rejoin the cluster with a new directory"
     )]
     Forked {
         /// The leader.
@@ -103,7 +103,7 @@ pub enum Unchanged {
     #[error("only a reachable voting member can become the leader: see 'postroad member list'")]
     NoCandidate,
     /// No member is known to be at the site.
-    #[error("no member has this site name in [cluster] site: see 'postroad site list'")]
+    #[error("no cluster member belongs to a site with this name: see 'postroad site list'")]
     UnknownSite,
     /// Too few members of the site answer.
     #[error(

@@ -74,7 +74,7 @@ function Console() {
   const leave = () => ask('/session', { method: 'DELETE' }).finally(() => location.reload());
   const busy = (network?.brokers.length ?? 0) > 30 ? network.brokers.filter(b => !b.answers || b.state !== 'info').slice(0, 30) : network?.brokers ?? [];
   return html`<a class="skip" href="#main" onClick=${e => { e.preventDefault(); document.getElementById('main').focus() }}>Skip to content</a>
-    <header class="bar"><a class="mark" href="#/network" aria-label="Postroad, the network"><${Sign}/><b>Postroad</b></a>
+    <header class="bar"><a class="mark" href="#/network" aria-label="Postroad home"><${Sign}/><b>Postroad</b></a>
       <nav id="crumbs" aria-label="Breadcrumb">${crumbs.map(([name, href], i) => html`${i > 0 && html`<span>/</span>`}<a href=${href}>${line(name)}</a>`)}</nav>
       <form class="find" role="search" onSubmit=${search}><input ref=${find} aria-label="Find a queue, channel or client" placeholder="Find a queue, channel or client" autocomplete="off"/><kbd>/</kbd></form>
       <span class="live ${error ? 'lost' : ''}" title="Updated every 2 s"><i></i>${isForbidden(error) ? 'access denied' : error ? 'no response' : 'live'}</span>

@@ -41,13 +41,13 @@ const Joins = ({ joins }) => joins.length > 0 && html`<table class="fates"><tbod
 /** Everything that happened at one broker, in the order of its clock. */
 function happened({ broker, found, history }) {
   const stored = found.map(f => [f.arrived, html`<${Step} time=${f.arrived}>
-    ${f.topic ? html`${capital(line(f.name))} contains it, on topic <b>${line(f.topic)}</b>`
-      : html`${capital(f.kind)} <a href=${to.store(broker, f.kind, f.name)}><b>${line(f.name)}</b></a> stored it as event ${count(f.event)}`}. ${capital(line(f.state))}.<${Joins} joins=${f.joins}/></${Step}>`]);
+    ${f.topic ? html`${capital(line(f.name))} contains the message, on topic <b>${line(f.topic)}</b>`
+      : html`${capital(f.kind)} <a href=${to.store(broker, f.kind, f.name)}><b>${line(f.name)}</b></a> stored the message as event ${count(f.event)}`}. ${capital(line(f.state))}.<${Joins} joins=${f.joins}/></${Step}>`]);
   // Each store that has the message knows the same returns.
   const returns = new Map(found.flatMap(f => f.returns.map((r, i) => [`${i} ${r.time} ${r.client}`, r])));
   const returned = [...returns.values()].map(r => [r.time, html`<${Step} time=${r.time} colour="var(--warn-mark)">
-    ${capital(line(r.client))} received it from <b>${line(r.store)}</b> and ${r.how}.</${Step}>`]);
-  const held = found.flatMap(f => f.held_by.map(client => html`<${Step}>${capital(line(client))} received it from <b>${line(f.name)}</b>. Not acknowledged yet.</${Step}>`));
+    ${capital(line(r.client))} received the message from <b>${line(r.store)}</b> and ${r.how}.</${Step}>`]);
+  const held = found.flatMap(f => f.held_by.map(client => html`<${Step}>${capital(line(client))} received the message from <b>${line(f.name)}</b>. Not acknowledged yet.</${Step}>`));
   const passed = kinds => history.filter(h => kinds.test(h.what)).map(h => [h.time, html`<${Step} time=${h.time} colour=${h.failed ? 'var(--warn-mark)' : undefined}>${capital(line(h.text))}.</${Step}>`]);
   return [...passed(/sent|arrived/), ...[...stored, ...returned, ...passed(/forwarded|delivered|consumed/)].sort(([a], [b]) => a - b)].map(([, step]) => step).concat(held);
 }
@@ -66,7 +66,7 @@ function ofMessage(stations) {
   const title = last ? `The message is at ${last.at}, in ${last.name}${more}.${last.held_by.length ? ' A client has not acknowledged it yet.' : ''}`
     : end ? `At ${end.at}, ${end.text}.`
     : unsure.length ? 'The message was not found, but the search is incomplete.' : 'No broker has a record of this message.';
-  const steps = having.map(s => html`<${Step} broker=${s.broker}>${way(s).length ? `received it from ${line(way(s).join(' over '))}` : 'received it first'}</${Step}>${happened(s)}`);
+  const steps = having.map(s => html`<${Step} broker=${s.broker}>${way(s).length ? `received the message from ${line(way(s).join(' over '))}` : 'received the message from its sender'}</${Step}>${happened(s)}`);
   return { title, place: last, ways: having.map(s => [...way(s), s.broker]), steps: [...steps, ...unsure.map(s => html`<${Step} colour="var(--bad-mark)">${line(s.text.split('\n').at(-1))}</${Step}>`)] };
 }
 

@@ -196,7 +196,7 @@ export function useDiscard() {
   const box =
     state !== 'unasked' &&
     html`<label class="check"><input type="checkbox" checked=${state === 'confirmed'}
-      onChange=${() => set(state === 'confirmed' ? 'asked' : 'confirmed')}/>Discard these messages when saving again</label>`;
+      onChange=${() => set(state === 'confirmed' ? 'asked' : 'confirmed')}/>Discard these messages on the next save</label>`;
   return { attempt, box };
 }
 

@@ -38,10 +38,10 @@ function NewJoin({ draft, change, brokers, onDone }) {
   return html`<form class="panel" onSubmit=${create}><header><h2>New join</h2></header>
     <div class="sheet"><p class="said">${draft.to ? html`Events in <b>${line(from.name)}</b> at ${from.at} are copied to <b>${line(to.name)}</b> at ${to.at}.` : 'Drag from the connector of a channel to a destination, or select both here.'}</p>
       <div class="pair tops"><${StoreChoice} label="From the channel" kind="channel" value=${draft.from} brokers=${brokers} onChange=${set('from')}/><${StoreChoice} label="To" value=${draft.to} brokers=${brokers} onChange=${set('to')}/></div>
-      <${Field} label="Only events where"><textarea rows="2" spellcheck=${false} placeholder="region = 'IT'" value=${draft.filter} onInput=${e => set('filter')(e.target.value)}></textarea></${Field}>
+      <${Field} label="Event filter"><textarea rows="2" spellcheck=${false} placeholder="region = 'IT'" value=${draft.filter} onInput=${e => set('filter')(e.target.value)}></textarea></${Field}>
       ${data && draft.filter.trim() && html`<p class="state dim"><${Mark} state=${data.matching ? 'done' : 'warn'}/>${count(data.matching)} of the last ${plural(data.tried, 'event')} match.</p>`}
       <div class="pair"><${Field} label="Start from"><select value=${draft.start} onChange=${e => set('start')(e.target.value)}><option value="new">new events only</option><option value="all">all stored events</option></select></${Field}>
-        <${Field} label="Maximum further hops"><input class="text" type="number" min="0" max="255" value=${draft.max_hops} onInput=${e => set('max_hops')(e.target.value)}/></${Field}></div>
+        <${Field} label="Hop limit"><input class="text" type="number" min="0" max="255" value=${draft.max_hops} onInput=${e => set('max_hops')(e.target.value)}/></${Field}></div>
       ${to.kind === 'queue' && html`<label class="check"><input type="checkbox" checked=${draft.archive} onChange=${e => set('archive')(e.target.checked)}/> Archive: record every arrival, including duplicates</label>`}</div>
     ${(data || error) && html`<div class="sheet lined"><h2>Preview</h2><${Fault} error=${error}/>
       ${data && html`<p class="what"><${Mark} state="done"/><span>${data.rate ? `About ${plural(data.rate, 'event')} per second.` : 'No events are arriving now.'}</span></p>`}
@@ -57,8 +57,8 @@ function OneJoin({ join, onDone, onClose }) {
   return html`<form class="panel" onSubmit=${save}><header><h2>Join ${line(join.name)}</h2><span class="grow"></span><button type="button" class="btn" onClick=${onClose}>Close</button></header>
     <div class="sheet"><p class="said">Events in <b>${line(join.source)}</b> at ${at} are copied to <b>${line(join.destination)}</b>${join.archive ? ', including duplicates' : ''}.</p>
       <p class="what"><${Mark} state=${join.state === 'running' ? 'info' : 'bad'}/><span>${join.state === 'running' ? `Running: ${count(join.rate)} per second.` : `The join is ${join.state}${join.reason && `: ${join.reason}`}. ${plural(join.lag_events, 'event')} behind.`}</span></p>
-      <${Field} label="Only events where"><textarea rows="2" spellcheck=${false} value=${filter} onInput=${e => write(e.target.value)}></textarea></${Field}>
-      <${Field} label="Maximum further hops"><input class="text" type="number" min="0" max="255" value=${hops} onInput=${e => set(e.target.value)}/></${Field}></div>
+      <${Field} label="Event filter"><textarea rows="2" spellcheck=${false} value=${filter} onInput=${e => write(e.target.value)}></textarea></${Field}>
+      <${Field} label="Hop limit"><input class="text" type="number" min="0" max="255" value=${hops} onInput=${e => set(e.target.value)}/></${Field}></div>
     <dl class="lined"><dt>Forwarded</dt><dd>${count(join.forwarded_total)}</dd><dt>Filtered out</dt><dd>${count(join.filtered_total)}</dd><dt>Duplicates</dt><dd>${count(join.duplicate_total)}</dd></dl>
     ${manage && html`<div class="sheet lined">${action.said}<div class="buttons"><button class="btn main" disabled=${action.busy}>Save</button>
       <button type="button" class="btn" onClick=${() => action.run(() => post(`${path}/${paused ? 'resume' : 'pause'}`, {}, at), paused ? 'Join resumed.' : 'Join paused. Events wait until it is resumed.')}>${paused ? 'Resume' : 'Pause'}</button>

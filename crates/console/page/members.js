@@ -23,11 +23,11 @@ export function Members({ at }) {
   if (!data?.items.length) return null;
   const voters = data.items.filter(m => m.role !== 'copy');
   const spare = voters.filter(m => m.reached).length - Math.floor(voters.length / 2) - 1;
-  const lead = m => run(() => post(`/members/${m.member}/lead`, {}, at), `Member ${m.member} is taking over.`);
+  const lead = m => run(() => post(`/members/${m.member}/lead`, {}, at), `Member ${m.member} is becoming the leader.`);
   return html`<${Panel} title="Members" tools=${html`<span class="grow"></span><span class=${spare > 0 ? 'faint' : 'warn'}>${spare > 0 ? `tolerates ${plural(spare, 'member failure')}` : 'no failure tolerance'}</span>`}>
     <table><thead><tr><th>Member</th><th>Address</th><th>Version</th><th>Log</th><th class="num">Hand over</th></tr></thead><tbody>
     ${data.items.map(m => html`<tr key=${m.member}><td><span class="state"><${Dot} m=${m}/><span>Member ${m.member} ${ROLES[m.role]}</span></span></td>
       <td class="dim">${m.address}</td><td class="dim">${m.version ?? '–'}</td><td><${Progress} m=${m}/></td>
-      <td class="num">${manage && m.role === 'voter' && m.reached && html`<${Sure} quiet label="Make it the leader" question="All clients will have to reconnect." yes="Hand over" disabled=${busy} onYes=${() => lead(m)}/>`}</td></tr>`)}
+      <td class="num">${manage && m.role === 'voter' && m.reached && html`<${Sure} quiet label="Make leader" question="All clients will have to reconnect." yes="Hand over" disabled=${busy} onYes=${() => lead(m)}/>`}</td></tr>`)}
     </tbody></table>${said}</${Panel}>`;
 }

@@ -40,14 +40,14 @@ export function Sites({ at }) {
   if (!data?.items.length) return null;
   /** @param {SiteView} site */
   const activate = (site) =>
-    run(() => post(`/sites/${segment(site.name)}/switch`, {}, at), `Site ${site.name} is taking over.`);
+    run(() => post(`/sites/${segment(site.name)}/switch`, {}, at), `Site ${site.name} is becoming the active site.`);
   /** @param {SiteView} site */
   const row = (site) => html`<tr key=${site.name}><td>${site.name}</td><td>${site.role}</td>
     <td>${site.reached} of ${site.members.length}</td><td>${lag(site)}</td><td>${replication(site)}</td>
     <td class="num">${
       manage &&
       site.role === 'standby' &&
-      html`<${Sure} quiet label="Make it active" question="All clients will have to reconnect." yes="Switch" disabled=${busy} onYes=${() => activate(site)}/>`
+      html`<${Sure} quiet label="Make active" question="All clients will have to reconnect." yes="Switch" disabled=${busy} onYes=${() => activate(site)}/>`
     }</td></tr>`;
   return html`<${Panel} title="Sites"><table><thead><tr><th>Site</th><th>Role</th><th>Reachable members</th><th>Lag</th>
     <th>Replication</th><th class="num">Switch</th></tr></thead><tbody>${data.items.map(row)}</tbody></table>${said}</${Panel}>`;

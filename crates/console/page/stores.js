@@ -131,7 +131,7 @@ function Deleted() {
   return (
     data &&
     data.items.length > 0 &&
-    html`<${Panel} title="Deleted at ${session.broker}">${action.said}
+    html`<${Panel} title="Recently deleted at ${session.broker}">${action.said}
       <${Table} columns=${columns} rows=${data.items} id=${(/** @type {DeletedView} */ s) => s.number}/></${Panel}>`
   );
 }
@@ -196,5 +196,5 @@ export function StoreChoice({ label, brokers, kind, value, onChange }) {
   };
   return html`<div class="choice">
     <${Field} label=${label}><select onChange=${typing(onChange)}><option value="" selected=${!value}>…</option>${[...keys].map(option)}</select></${Field}>
-    ${hadMore.current && html`<input class="text" aria-label="Search: ${label}" placeholder="Search for more" value=${typed} onInput=${typing(setTyped)}/>`}</div>`;
+    ${hadMore.current && html`<input class="text" aria-label="Search: ${label}" placeholder="Search for other names" value=${typed} onInput=${typing(setTyped)}/>`}</div>`;
 }

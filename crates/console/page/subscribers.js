@@ -76,9 +76,9 @@ export function SubscriptionList({ at, channel, wanted }) {
   /** @param {Subscription} s */
   const tools = (s) => {
     const owed = plural(s.backlog, 'event');
-    const purge = () => action.run(() => post(`${pathOf(s)}/purge`, {}, at), `${line(s.name)} is purged.`);
+    const purge = () => action.run(() => post(`${pathOf(s)}/purge`, {}, at), `${line(s.name)} was purged.`);
     const remove = () =>
-      action.run(() => ask(deletionPath(s), { at, method: 'DELETE' }), `${line(s.name)} is deleted.`);
+      action.run(() => ask(deletionPath(s), { at, method: 'DELETE' }), `${line(s.name)} was deleted.`);
     return html`<span class="tools">
       ${browse && html`<${Plain} label="Browse" onClick=${() => open({ form: Backlog, object: s })}/>`}
       ${manage && !s.topics && html`<${Plain} label="Reposition" onClick=${() => open({ form: Reposition, object: s })}/>`}

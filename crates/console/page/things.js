@@ -45,7 +45,7 @@ export function Things({ kind, at, title, empty, columns, given, actions, loses,
   const done = (answer) => {
     setOpen(undefined);
     setSaved(answer);
-    action.run(async () => {}, `${line(answer.name)} is saved.`);
+    action.run(async () => {}, `${line(answer.name)} was saved.`);
   };
   /** @param {Thing} thing */
   const tools = (thing) => {
@@ -58,7 +58,7 @@ export function Things({ kind, at, title, empty, columns, given, actions, loses,
     return html`<span class="tools">${actions?.(thing, action.run)}
       <${Plain} label="Settings" onClick=${() => setOpen({ thing })}/>
       <${Sure} quiet label="Delete" question="Delete ${line(thing.name)}${also}?" yes="Delete"
-        onYes=${() => action.run(remove, `${line(thing.name)} is deleted.`)}/></span>`;
+        onYes=${() => action.run(remove, `${line(thing.name)} was deleted.`)}/></span>`;
   };
   const all = [['Name', (/** @type {Thing} */ thing) => html`<b>${line(thing.name)}</b>`], ...columns];
   const add = html`<span class="grow"></span>

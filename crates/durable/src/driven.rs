@@ -198,7 +198,7 @@ impl Twin {
         };
         let count = steps.len().max(out.steps.len());
         if let Some(at) = (0..count).find(|&at| !same(at)) {
-            self.difference = Some(format!("the step at {at} of {count} of a turn"));
+            self.difference = Some(format!("step {at} of {count} in a command batch"));
             return;
         }
         let count = effects.len().max(out.effects.len());

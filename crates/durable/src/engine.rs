@@ -36,10 +36,10 @@ pub enum DurableError {
     #[error("another member is now the cluster leader")]
     Deposed,
     /// A leader wrote an entry that this version can't read.
-    #[error("this version can't read entry {0} of the cluster log")]
+    #[error("this version of Postroad can't read entry {0} of the cluster log")]
     Entry(u64),
     /// A step in an entry of the cluster's log can't be applied.
-    #[error("this version can't read entry {0} of the cluster log: {1}")]
+    #[error("this version of Postroad can't read entry {0} of the cluster log: {1}")]
     Step(u64, postroad_engine::ReplayError),
     /// The cluster writes records that this version can't read.
     #[error(transparent)]

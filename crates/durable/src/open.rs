@@ -84,10 +84,10 @@ pub enum OpenError {
         reason: String,
     },
     /// The same for an entry of a cluster's log.
-    #[error("this version can't read entry {0} of the cluster log")]
+    #[error("this version of Postroad can't read entry {0} of the cluster log")]
     Entry(u64),
     /// A step in an entry of the cluster's log can't be applied.
-    #[error("this version can't read entry {0} of the cluster log: {1}")]
+    #[error("this version of Postroad can't read entry {0} of the cluster log: {1}")]
     Step(u64, postroad_engine::ReplayError),
     /// The records are sound, and refer to something that they do not have.
     #[error("{0}. This is a bug in Postroad: please report it, and restore from a backup")]

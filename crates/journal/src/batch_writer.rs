@@ -181,7 +181,7 @@ impl BatchWriter {
                 Some((number, _)) => chunk.segment.number > number && chunk.offset == HEADER_BLOCK,
                 None => chunk.offset == HEADER_BLOCK,
             };
-            assert!(follows, "batches are written in the order in which they were taken");
+            assert!(follows, "journal batches must be written in order");
             tail = Some((chunk.segment.number, chunk.end()));
         }
     }

@@ -212,7 +212,7 @@ behaviours! {
     }
     VirtualTopicRule("virtual-topic-rule", V0_4, Scope::AllListeners) {
         before: "Without `[[virtual_topic]]`, a queue `Consumer.NAME.VirtualTopic.TOPIC` receives publications once it has had a \
-            consumer. Each such broker creates its own copies, and links forward the topic.",
+            consumer. Each broker creates its own copies, and links forward the topic.",
         after: "Without `[[virtual_topic]]`, the default rule applies: a consumer queue receives publications as soon as it exists, \
             and its consumers need `receive` on the topic. Only the entry broker creates copies, so links must forward the queue.",
     }
@@ -232,8 +232,8 @@ behaviours! {
     }
     SubscriptionStart("subscription-start", V0_4, Scope::SharedQueues) {
         before: "A new network subscription may also receive, out of order, publications accepted before this broker learned of it.",
-        after: "A new network subscription receives publications in order, starting when this broker learns of it. If earlier \
-            publications went through its home broker, later ones follow them. Leaf brokers are unaffected.",
+        after: "A new network subscription receives publications in order, starting when this broker learns of it. Once publications \
+            are routed through the subscription's home broker, later ones are too. Leaf brokers are unaffected.",
     }
     RoamingDropsWill("roaming-drops-will", V0_4, Scope::Listeners(&["mqtt"])) {
         before: "When an MQTT client moves to another broker, the retained will of its old connection is published as non-retained, \
@@ -273,10 +273,10 @@ behaviours! {
         after: "An audit record's `resource` has one canonical form, such as `queue://orders` or `links/munich`.",
     }
     PatternSpellings("pattern-spellings", V0_5, Scope::CommandLine) {
-        before: "A pattern in the other wildcard syntax, such as `order.>` for topics, matches only that literal name. The response \
-            and `check` warn.",
-        after: "A pattern in a request, or in a configuration file that sets this value, works in either wildcard syntax, or is \
-            refused with a correction. Stored definitions are unaffected.",
+        before: "A pattern in the wrong wildcard syntax, such as `order.>` for topics, matches only that literal name, and causes a \
+            warning.",
+        after: "Patterns in requests, and in files that set this compatibility, accept either wildcard syntax, or are refused with a \
+            suggestion. Stored definitions are unaffected.",
     }
     ActiveMqHeaders("activemq-headers", V0_5, Scope::Listeners(&["stomp", "amqp", "mqtt"])) {
         before: "With `dialect = \"activemq\"`, STOMP frames have Postroad's headers, and statistics replies are JSON. Only OpenWire \
@@ -313,9 +313,9 @@ behaviours! {
             or a remote join, here or at a peer. If a distant broker feeds it through a filtered join, set `can_receive`.",
     }
     NewDeadEvents("new-dead-events", V0_5, Scope::AllListeners) {
-        before: "A dead event in a channel keeps its origin, so joins drop it where its original has been. Wildcard subscribers \
-            can get it from each linked broker that stores it.",
-        after: "It is a new event of that channel. Joins forward it, and wildcard subscribers get it once.",
+        before: "A dead event in a channel keeps its origin, so joins drop it as a duplicate of the original. Wildcard subscribers \
+            can receive it from each linked broker.",
+        after: "A dead event gets a new origin. Joins forward it, and wildcard subscribers receive it once.",
     }
     MqscDefaults("mqsc-defaults", V0_5, Scope::CommandLine) {
         before: "In `postroad mqsc` and PCF, a queue's `DEFPSIST` also sets `type`, `DEFSOPT` sets `exclusive`, and `MAXMSGL` counts \

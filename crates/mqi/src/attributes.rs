@@ -38,7 +38,7 @@ impl Session {
     /// The attributes of an object that is open with this option.
     async fn attributes(&mut self, handle: i32, option: i32, reason: i32) -> Result<Row> {
         let object = self.object(handle)?;
-        require(object.options & option != 0, reason, "the object was not opened for this operation")?;
+        require(object.options & option != 0, reason, "the object's open options do not allow this call")?;
         let command = match object.kind {
             ObjectKind::Managed => {
                 return Ok(vec![

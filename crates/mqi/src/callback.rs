@@ -406,7 +406,7 @@ pub fn manage_callback(
             }
             Ok(())
         }
-        _ => Err(fail(mq::MQRC_OPERATION_ERROR, "the operation is not valid")),
+        _ => Err(fail(mq::MQRC_OPERATION_ERROR, "the Operation parameter is not valid")),
     }
 }
 
@@ -548,6 +548,6 @@ pub fn control(handle: i32, operation: i32, ctlo: &mq::MQCTLO) -> Result<()> {
             halt(&connection, if operation == mq::MQOP_STOP { Phase::Stopped } else { Phase::Suspended });
             Ok(())
         }
-        _ => Err(fail(mq::MQRC_OPERATION_ERROR, "the operation is not valid")),
+        _ => Err(fail(mq::MQRC_OPERATION_ERROR, "the Operation parameter is not valid")),
     }
 }

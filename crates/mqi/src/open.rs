@@ -438,7 +438,7 @@ impl Session {
         require(
             is_valid,
             mq::MQRC_OPTION_NOT_VALID_FOR_TYPE,
-            "the option is valid only for dynamic queues or subscriptions",
+            "this close option is valid only for dynamic queues or subscriptions",
         )?;
         let Some(mut object) = self.objects.remove(&handle) else { return Ok(()) };
         if object.kind == ObjectKind::Managed {

@@ -159,9 +159,9 @@ impl Reader {
     }
 
     fn link(&self) -> Result<&Receiver> {
-        self.link
-            .as_ref()
-            .ok_or_else(|| fail(mq::MQRC_OBJECT_CHANGED, "the broker closed the link for this handle"))
+        self.link.as_ref().ok_or_else(|| {
+            fail(mq::MQRC_OBJECT_CHANGED, "the broker closed the AMQP link for this object handle")
+        })
     }
 
     /// A link that has failed is attached again by the next get.

@@ -421,7 +421,7 @@ impl Session {
         require(
             options & invalid == 0,
             mq::MQRC_OPTION_NOT_VALID_FOR_TYPE,
-            "the option does not apply to this subscription",
+            "the close option does not apply to this subscription",
         )?;
         match &subscription.kind {
             Kind::Defined(name) if removes => subscriptions::delete(&self.client, name).await?,

@@ -132,7 +132,9 @@ async fn change(client: &Client, command: &Command) -> Result<Vec<String>> {
         changes.patch["stream"] = true.into();
     }
     if name.starts_with("SYSTEM.") && ["TARGET", "RNAME"].iter().any(|it| command.value(it) == Some("")) {
-        return Ok(vec![format!("{name} was ignored: it has no target, and is not used for defaults")]);
+        return Ok(vec![format!(
+            "{name} was ignored: it is a system object without a target, and is not used for defaults"
+        )]);
     }
     let base = held.filter(|_| !is_new).unwrap_or_default();
     if has_defaults {

@@ -171,7 +171,7 @@ fn engine_thread(text: &str) -> Result<EngineThread, String> {
     match text {
         "own" => Ok(EngineThread::Own),
         "reactor" => Ok(EngineThread::Reactor),
-        _ => Err("expected own or reactor".to_owned()),
+        _ => Err("expected 'own' or 'reactor'".to_owned()),
     }
 }
 

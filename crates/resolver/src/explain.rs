@@ -78,11 +78,12 @@ fn why(tables: &impl Tables, row: Row, name: &str) -> String {
         Row::B2 if tables.is_own(name) => "this broker".to_owned(),
         Row::B2 => format!("this broker is {}", tables.settings().name),
         Row::NoQueue => "no queue was specified".to_owned(),
-        Row::L7 => tables
-            .host_of(name)
-            .map_or_else(|| "no advertised queue applies".to_owned(), |host| format!("advertised by {host}")),
+        Row::L7 => tables.host_of(name).map_or_else(
+            || "no other broker advertises this queue".to_owned(),
+            |host| format!("advertised by {host}"),
+        ),
         Row::Object => match tables.topic_string(&name.replace("%2F", "/")) {
-            Some("") => "a topic object at the root".to_owned(),
+            Some("") => "a topic object at the root of the topic tree".to_owned(),
             Some(string) => format!("the topic object has the topic string {string}"),
             None => "there is no such topic object".to_owned(),
         },

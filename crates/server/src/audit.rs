@@ -257,7 +257,7 @@ fn append(path: &Path, records: &[Record]) -> io::Result<()> {
             && let Err(error) = merge_into_oldest(&rotated(ROTATED - 1), &rotated(ROTATED))
         {
             // A merge needs free space. Replacing the oldest file frees some, so that new records are still written.
-            tracing::error!(%error, "the oldest audit file can't be merged: overwriting it");
+            tracing::error!(%error, "failed to merge the oldest audit files: overwriting the oldest one");
             let partial = rotated(ROTATED).with_extension("new");
             if partial.is_file() {
                 fs::remove_file(partial)?;

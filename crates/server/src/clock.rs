@@ -89,7 +89,7 @@ mod tests {
             command
         };
         if !suspended().arg("true").output().is_ok_and(|output| output.status.success()) {
-            return eprintln!("skipped: this machine makes no time namespace");
+            return eprintln!("skipped: time namespaces are not available on this machine");
         }
         let test = std::env::current_exe().unwrap();
         let output = suspended().arg(test).arg("the_clock_is_that_of_the_uptime").output().unwrap();

@@ -76,7 +76,7 @@ impl IdSet {
     #[inline]
     pub fn first(&self) -> Option<EventId> {
         let (number, words) = self.blocks.front()?;
-        debug_assert_ne!(*words, [0; 8], "empty blocks are removed");
+        debug_assert_ne!(*words, [0; 8], "the set must not contain empty blocks");
         let at = words.iter().position(|&word| word != 0)?;
         Some(number * BLOCK + at as u64 * 64 + u64::from(words[at].trailing_zeros()))
     }

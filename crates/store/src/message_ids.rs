@@ -113,7 +113,7 @@ impl MessageIds {
             if self.seen.get(&old).is_some_and(|latest| latest.at == seen_at) {
                 self.seen.remove(&old);
             }
-            debug_assert!(self.seen.len() <= self.by_age.len(), "every id has an age");
+            debug_assert!(self.seen.len() <= self.by_age.len(), "every message id must be in the age index");
             debug_assert_eq!(self.by_age.is_empty(), self.memory == 0);
         }
     }

@@ -276,7 +276,7 @@ impl<P: Freeze + Default> Pages<P> {
 
     fn note_first(&mut self) {
         self.first = self.pages.front().map_or(0, |&(number, _)| number);
-        debug_assert!(self.last().is_none_or(|last| self.first <= last), "pages are in ascending order");
+        debug_assert!(self.last().is_none_or(|last| self.first <= last), "pages must be in ascending order");
     }
 
     /// From now on so many pages are kept hot.

@@ -33,7 +33,7 @@ impl RangeSet {
         self.ranges.insert(first, last);
         debug_assert!(
             last.checked_add(1).is_none_or(|next| !self.ranges.contains_key(&next)),
-            "ranges touch"
+            "adjacent ranges must be merged"
         );
     }
 

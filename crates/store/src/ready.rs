@@ -47,7 +47,7 @@ impl Ready {
         if self.levels[level].is_empty() {
             self.used &= !(1 << level);
         }
-        debug_assert_eq!(self.len == 0, self.used == 0, "the count and the levels disagree");
+        debug_assert_eq!(self.len == 0, self.used == 0, "the ready count does not match the priority levels");
         was_there
     }
 

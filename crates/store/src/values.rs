@@ -45,7 +45,7 @@ impl ValueIndex {
         if first_from(first).is_none_or(|next| next > last) {
             self.covered.remove(first, last);
         }
-        debug_assert!(!self.covered.is_empty() || self.by_value.is_empty(), "a value is not covered");
+        debug_assert!(!self.covered.is_empty() || self.by_value.is_empty(), "an unused index must be empty");
     }
 
     /// An id below which no event, from `from` on, has one of these values. `first_from` is as for [`Self::remove`]: with it, the

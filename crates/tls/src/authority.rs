@@ -93,7 +93,7 @@ impl Authority {
         let ((_, authority), (_, certificate)) = (read(&own_der, own)?, read(&der, file)?);
         let (issuer, now) = (authority.subject().as_raw(), SystemTime::now());
         if certificate.issuer().as_raw() != issuer || certificate.subject().as_raw() == issuer {
-            return Err(FileError::new(file, format!("the CA in {} has not issued it", own.display())));
+            return Err(FileError::new(file, format!("it was not issued by the CA in {}", own.display())));
         }
         let before = if earlier.exists() {
             crate::revocation::entries(earlier, std::slice::from_ref(&own_der))?

@@ -32,14 +32,16 @@ pub fn reason(error: &io::Error) -> Option<String> {
         Error::InvalidCertificate(wrong) => certificate(wrong),
         Error::InvalidMessage(
             InvalidMessage::InvalidContentType | InvalidMessage::UnknownProtocolVersion,
-        ) => "the other end speaks no TLS at this port".to_owned(),
+        ) => "the remote end does not use TLS on this port".to_owned(),
         Error::AlertReceived(AlertDescription::UnknownCA | AlertDescription::BadCertificate) => {
-            "the other end does not trust our certificate".to_owned()
+            "the remote end does not trust the local certificate".to_owned()
         }
         Error::AlertReceived(AlertDescription::CertificateExpired) => {
-            "our certificate has expired".to_owned()
+            "the local certificate has expired".to_owned()
         }
-        Error::AlertReceived(AlertDescription::CertificateRevoked) => "our certificate is revoked".to_owned(),
+        Error::AlertReceived(AlertDescription::CertificateRevoked) => {
+            "the local certificate is revoked".to_owned()
+        }
         other => other.to_string(),
     })
 }

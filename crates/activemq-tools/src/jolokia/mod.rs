@@ -117,7 +117,7 @@ impl<B: Backend> Session<'_, B> {
     async fn value(&mut self, request: &Request) -> Result<String, Failure> {
         if self.looks > MAX_LOOKS {
             return Err(Failure::too_large(format!(
-                "the requests search more than {MAX_LOOKS} MBeans in total: send them separately"
+                "the requests scan more than {MAX_LOOKS} MBeans in total: send them in separate bulk requests"
             )));
         }
         self.check_room(0)?;

@@ -137,7 +137,7 @@ impl Latest {
         let again = self.0.as_ref().and_then(|known| {
             Some(Carried { origin: Some(Origin { event, ..known.origin? }), ..known.clone() })
         });
-        again.ok_or_else(|| refusal(&"the delivery tag refers to an earlier annotation that does not exist"))
+        again.ok_or_else(|| refusal(&"the delivery tag refers to earlier annotations that were never sent"))
     }
 }
 
@@ -425,6 +425,6 @@ mod tests {
     fn a_tag_that_refers_to_nothing_is_refused() {
         let tag = Tag { event: Some(1), ..Tag::default() };
         let refusal = Latest::default().read(tag, &[], &mut Memory::default()).unwrap_err();
-        assert!(refusal.message.ends_with("that does not exist"), "{refusal}");
+        assert!(refusal.message.ends_with("that were never sent"), "{refusal}");
     }
 }

@@ -144,7 +144,8 @@ impl Adapter {
         }
         if let Some(tag) = &piece.tag {
             let Some(tag) = Tag::read(tag) else {
-                return self.break_off_for("a delivery tag from the peer is not a number", commands);
+                return self
+                    .break_off_for("a delivery tag from the peer is not a valid sequence number", commands);
             };
             inflow.tag = tag;
         }

@@ -146,8 +146,9 @@ impl Adapter {
                 if least.is_some_and(|(id, least)| id == hello.id && hello.generation.number < least) =>
             {
                 let name = shorten(&hello.name);
-                let text =
-                    format!("broker '{name}' at this address was replaced by a later generation: stop it");
+                let text = format!(
+                    "broker '{name}' at this address was replaced by a later generation after a takeover: stop it"
+                );
                 self.break_off(&Refusal::new(Code::LinkPeerMismatch, name, text), commands);
             }
             Ok(hello) => {
@@ -239,7 +240,7 @@ impl Adapter {
                 match attach.role {
                     Role::Sender => self.attach_inflow(link, session, &attach, commands),
                     Role::Receiver => {
-                        self.refuse(link, not_implemented("a peer broker can attach only sender links"));
+                        self.refuse(link, not_implemented("a peer broker may attach only AMQP sender links"));
                     }
                 }
                 self.loose_link_came();

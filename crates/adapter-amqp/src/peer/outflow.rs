@@ -137,7 +137,7 @@ impl Adapter {
                 self.tell_flow(attach, FlowEvent::Attached { answer, max_message_size }, commands);
             }
             None => {
-                self.break_off_for("the peer did not report the flow's last sequence number", commands);
+                self.break_off_for("the peer did not report its last received sequence number", commands);
             }
         }
     }
@@ -213,7 +213,8 @@ impl Adapter {
                 self.tell_flow(attach, FlowEvent::Accepted { first, last }, commands);
             }
             // There is no third way beside taking a message and ending the flow.
-            _ => self.break_off_for("the peer released a message", commands),
+            _ => self
+                .break_off_for("the peer released a message instead of accepting or rejecting it", commands),
         }
     }
 
@@ -238,7 +239,7 @@ impl Adapter {
         // Fails only when we have detached, too.
         let _ = self.amqp.detach(link, closed, None);
         let reason = match because(error) {
-            none if none.is_empty() => "the peer detached the flow".into(),
+            none if none.is_empty() => "the peer detached the AMQP link that forwards this queue".into(),
             words => words.trim_start_matches(": ").to_owned(),
         };
         self.forget_outflow(link, reason, commands);

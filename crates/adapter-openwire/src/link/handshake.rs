@@ -18,7 +18,7 @@ use std::fmt;
 use std::sync::Arc;
 
 /// The reason why a call ends that a Postroad broker has answered. The caller tries its own protocol then.
-pub const IS_POSTROAD: &str = "the remote broker is Postroad";
+pub const IS_POSTROAD: &str = "the remote broker is Postroad, not ActiveMQ";
 /// A broker may take so many times the link's `dead` for the handshake: a JVM that has just started is slow.
 const PATIENCE: u64 = 5;
 /// The number of the command that asks a one-way link's peer for its audit.
@@ -74,7 +74,7 @@ impl Meeting {
     pub(crate) fn unanswered(&self) -> String {
         match &self.site {
             Some(site) if site.gives => {
-                format!("{} after login: check 'auth' of the link, and the ActiveMQ log", self.reason())
+                format!("{} after login: check the link's 'auth' setting and the ActiveMQ log", self.reason())
             }
             _ => self.reason(),
         }

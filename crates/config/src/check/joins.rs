@@ -159,14 +159,14 @@ impl Checker<'_> {
         let message = format!("the {key} {} is not defined in this file", quote(written));
         let at = join.places.of(key);
         if made_by_use {
-            let advice = "the join starts once the store is auto-created; defining it here is recommended";
+            let advice = "the join starts once the queue or channel is auto-created; defining it in this file is recommended";
             self.sink.warn(code, at, message, advice);
         } else if self.stores_elsewhere {
             self.sink.warn(
                 code,
                 at,
                 message,
-                "it must already exist on the broker; defining it here is recommended",
+                "it must already exist on the broker; defining it in this file is recommended",
             );
         } else {
             let also = if key == "source" { "" } else { ", or set allow_missing = true" };
@@ -196,8 +196,9 @@ impl Checker<'_> {
         let message = format!("link {} is not defined in this file", quote(via));
         let near = near(self.sink, via, links);
         if self.stores_elsewhere {
-            let advice =
-                format!("it must already exist on the broker; defining it here is recommended{near}");
+            let advice = format!(
+                "the link must already exist on the broker; defining it in this file is recommended{near}"
+            );
             self.sink.warn(Code::LinkMissing, at, message, advice);
         } else {
             self.sink.error(Code::LinkMissing, at, message, format!("define it{near}"));

@@ -236,7 +236,7 @@ fn report_cut(stopping: &Edge, origin: &str, limit: Option<&Edge>, origins: usiz
     };
     let limit = limit.unwrap_or(stopping);
     let message = format!(
-        "events published to {}{more} do not cross this join: max_hops = {} of join {} is reached at {}",
+        "events published to {}{more} are not forwarded by this join: max_hops = {} of join {} is reached at {}",
         quote(origin),
         limit.max_hops,
         quote(&limit.name),

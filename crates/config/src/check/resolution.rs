@@ -70,7 +70,7 @@ fn unserved(draft: &Draft, sink: &Sink<'_>) {
             "no link serves transmission queue '{}': its messages will not be forwarded",
             queue.value.name
         );
-        sink.warn(Code::XmitqUnserved, queue.places.of("name"), text, "add it to a link's 'xmitq'");
+        sink.warn(Code::XmitqUnserved, queue.places.of("name"), text, "add the queue to a link's 'xmitq'");
     }
 }
 

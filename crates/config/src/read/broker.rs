@@ -57,7 +57,7 @@ pub(super) fn broker(mut table: Table<'_>, config: &mut Config) {
                 "activemq_name",
                 written.span,
                 "is empty",
-                "specify the brokerName that your tools use",
+                "specify the ActiveMQ brokerName that your management tools expect",
             );
         }
         config.tools.activemq_name = Some(written.value);
@@ -122,7 +122,7 @@ pub(super) fn auto_create(mut table: Table<'_>, broker: &mut BrokerSettings) {
     set(&mut broker.delete_unused_after, table.duration("delete_after"));
     set(&mut broker.delete_unused_queues, patterns(&mut table, "delete_match", '.', "*", ">"));
     if table.has("delete_match") && broker.delete_unused_queues.is_empty() {
-        let advice = "specify queue patterns, or set delete_after = \"0s\" to disable deletion";
+        let advice = "specify queue patterns, or set delete_after = \"0s\" to disable automatic deletion";
         table.bad_value("delete_match", table.place("delete_match"), "is an empty list", advice);
     }
     if enabled {
@@ -356,7 +356,12 @@ pub(super) fn dead_letter_rule(mut table: Table<'_>) -> Option<DeadLetterRule> {
     let to = table.text("to");
     if to.is_some() != (action == Some(DeadLetterAction::Forward)) {
         let at = table.place("to");
-        table.bad_value("to", at, "must be used with action = \"forward\"", "set both or neither");
+        table.bad_value(
+            "to",
+            at,
+            "must be used with action = \"forward\"",
+            "set both settings, or remove both",
+        );
     }
     let attempts = table.integer("attempts", 1..=1_000).unwrap_or(1);
     let interval = table.duration("interval").unwrap_or(60_000);

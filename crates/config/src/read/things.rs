@@ -74,7 +74,12 @@ fn base<S: Settings>(table: Option<Table<'_>>) -> Base<S> {
     let Some(mut table) = table else { return Base::default() };
     let base = table.settings(&Base::default());
     if S::NOUN == Noun::Queue && table.has("trigger") {
-        table.bad_value("trigger", table.place("trigger"), "can't be a default", "set it in each [[queue]]");
+        table.bad_value(
+            "trigger",
+            table.place("trigger"),
+            "can't be set as a default",
+            "set it in each [[queue]]",
+        );
     }
     table.unsupported(later(S::NOUN));
     table.finish();

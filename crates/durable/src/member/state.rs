@@ -35,10 +35,10 @@ pub enum StateError {
     #[error("the member that sent the snapshot is no longer the leader")]
     GivenUp,
     /// The received bytes are no state.
-    #[error("this version can't read the received snapshot")]
+    #[error("this version of Postroad can't read the received snapshot")]
     Unreadable,
     /// The owner could not note a new generation.
-    #[error("failed to start a new generation: {0}")]
+    #[error("failed to start a new data generation: {0}")]
     Unsigned(#[source] std::io::Error),
 }
 

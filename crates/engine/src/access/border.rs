@@ -216,7 +216,7 @@ fn worth_telling(link: &Link, mut rules: Vec<Rule>) -> Vec<Rule> {
     if rules.len() <= MAX_RULES / 2 && bytes(&rules) <= MAX_BYTES {
         return rules;
     }
-    tracing::warn!(link = %link.name, entries = rules.len(), "too many ACL entries to advertise for a peer: other brokers may forward \
-         messages that are then refused");
+    tracing::warn!(link = %link.name, entries = rules.len(), "too many ACL entries to advertise a peer's permissions: other brokers \
+         may forward messages that this broker then refuses");
     Vec::new()
 }

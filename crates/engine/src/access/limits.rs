@@ -235,7 +235,7 @@ impl State {
             tracing::warn!(
                 user,
                 reason = %why.code,
-                "undeliverable message discarded: the peer has reached its dead-letter limit"
+                "undeliverable message from a peer discarded: the peer's user has reached its dead-letter limit"
             );
         }
         is_beyond

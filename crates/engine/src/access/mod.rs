@@ -148,7 +148,7 @@ fn refuse_unless(verdict: Verdict, user: &str, right: Right, subject: &Subject) 
     tracing::warn!(%user, right = word, on = %what, %decided, "permission denied");
     let advice = match subject {
         Subject::Temporary(_) => {
-            "it is accessible only as the reply-to of a request, or with an ACL entry for the queues '$tmp.>'"
+            "a temporary destination is accessible only as the reply-to of a request, or with an ACL entry for the queues '$tmp.>'"
         }
         _ => "run 'postroad explain right' for details, or 'postroad authority create' to grant it",
     };
@@ -600,7 +600,7 @@ impl State {
                 (true, "all users may connect as long as no ACL entry grants 'connect'".to_owned())
             }
             (None, Right::Link) if !allowed => {
-                (false, "no matching ACL entry: decided by the user's 'link' setting".to_owned())
+                (false, "no matching ACL entry: the user's 'link' setting decides this permission".to_owned())
             }
             _ => (allowed, reason),
         };
@@ -612,7 +612,8 @@ impl State {
             && let Some(filter) = self.wider_filling(user, right, queue)
         {
             reason = format!(
-                "the queue's subscription to '{filter}' was created with a different token, and the current token may not receive those topics"
+                "the queue's subscription to '{filter}' was created with a different OAuth token, and the current token lacks the \
+                 permission 'receive' for those topics"
             );
         } else if let Subject::Queue(queue) = subject
             && let Some(topics) = virtual_topic::guarded_for_user(self, right, queue)
@@ -623,7 +624,7 @@ impl State {
         } else if self.person(user).is_some_and(|person| self.is_foreign_temporary(person, right, subject)) {
             "only the user who created a temporary destination may consume from it".clone_into(&mut reason);
         } else if self.was_deleted(user) {
-            reason.push_str(". The user is unknown or has not logged in yet, so no groups apply");
+            reason.push_str(". The user is unknown or has not logged in yet, so no group permissions apply");
         }
         let looked_at = self.way_of_subject(user, subject).iter().map(ToString::to_string).collect();
         RightView {

@@ -333,8 +333,8 @@ impl State {
             return asked.not_returned();
         }
         let (user, to) = (party.person.user, to.named());
-        tracing::warn!(link = %link.name, user, %to, "reports suppressed for a peer's message: the peer lacks the permission 'send' \
-             for the reply-to address");
+        tracing::warn!(link = %link.name, user, %to, "report messages suppressed for a peer's message: the peer lacks the permission \
+             'send' for the reply-to address");
         ReportOptions::default().not_returned()
     }
 

@@ -64,8 +64,8 @@ impl State {
             return Ok(());
         }
         let text = format!(
-            "the subscription '{}' was filled under a token with more permissions: log in with an equivalent token, or have an \
-             operator purge the subscription",
+            "the backlog of subscription '{}' was collected with an OAuth token that had more permissions: log in with an equivalent \
+             token, or have an operator purge the subscription",
             object.name
         );
         Err(Refusal::new(Code::NotAuthorized, &object.name, text))
@@ -169,7 +169,8 @@ impl Broker {
         let inherits =
             has_lost(state, &topics.user, &topics.filter) && state.may_have_all(heir, &topics.filter);
         if inherits {
-            tracing::warn!(subscription = %object.name, from = user_name(&topics.user), to = user_name(heir), "shared subscription switched to another user's permissions");
+            tracing::warn!(subscription = %object.name, from = user_name(&topics.user), to = user_name(heir), "shared subscription now uses \
+                 another subscriber's permissions: its previous user lost access to the topics");
             self.set_principal(key, self.user_of(conn).to_owned());
         }
         inherits

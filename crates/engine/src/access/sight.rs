@@ -158,8 +158,9 @@ impl State {
         };
         let after = asked.find(|(key, _)| *key == "after").map(|(_, hidden)| {
             let cursor = self.links.remote.cursors.reveal(&percent_decoded(hidden));
-            let cursor = cursor
-                .ok_or_else(|| refused("must use the 'next' cursor of the last page: restart the listing"))?;
+            let cursor = cursor.ok_or_else(|| {
+                refused("must use the 'next' cursor returned with the previous page: restart the listing")
+            })?;
             Ok(format!("&after={}", percent_encoded(cursor)))
         });
         request["path"] = format!("{path}?limit={PAGE}{}", after.transpose()?.unwrap_or_default()).into();
@@ -190,7 +191,7 @@ impl State {
         match screen {
             Screen::Users => {}
             Screen::Overview => {
-                let headline = "Statistics are hidden, because the peer lacks a permission for some stores.";
+                let headline = "Statistics are hidden, because the requesting broker lacks permission for some queues or channels.";
                 *body = json!({ "name": body["name"], "version": body["version"], "headline": headline });
             }
             Screen::Stores { .. } | Screen::Streams => {

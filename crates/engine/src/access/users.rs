@@ -53,7 +53,7 @@ impl Broker {
         if !own.is_empty() {
             tracing::warn!(
                 user,
-                "subscriptions of a deleted user keep their backlog; a new user can't resume them"
+                "user deleted: its subscriptions keep their backlog, but a new user with the same name can't resume them"
             );
         }
         for key in own {
@@ -99,7 +99,7 @@ impl State {
             return None;
         }
         let entries = self.entries_naming(name).map(|entries| {
-            tracing::warn!(user = name, %entries, "existing ACL entries apply to a new user");
+            tracing::warn!(user = name, %entries, "existing ACL entries match the name of a newly created user, and apply to that user");
             format!(
                 "existing ACL entries apply to the user '{name}': {entries}. Delete them if they were intended for a previous \
                  user with that name"
@@ -122,7 +122,7 @@ impl State {
         let is_new = |user: &&String| self.was_deleted(user);
         for user in people.into_iter().flat_map(BTreeMap::keys).filter(is_new) {
             if let Some(entries) = self.entries_naming(user) {
-                tracing::warn!(user, %entries, "existing ACL entries apply to a new user");
+                tracing::warn!(user, %entries, "existing ACL entries match the name of a newly created user, and apply to that user");
             }
         }
     }

@@ -192,8 +192,8 @@ impl Storage {
             let (name, events) = (&object.name, queue.log.len());
             let has = held.map_or("no selector".to_owned(), |held| format!("the selector \"{held}\""));
             let text = format!(
-                "the shared object '{name}' has {has}, {events} events and {} consumers: use the same selector or none, \
-                 or define the object with filter_binding = \"consumer\"",
+                "the shared named object '{name}' has {has}, {events} events and {} consumers: use the same selector or none, or \
+                 define the object with filter_binding = \"consumer\"",
                 queue.consumers.len()
             );
             return Err(Refusal::new(Code::SelectorConflict, name, text));

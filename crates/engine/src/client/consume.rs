@@ -301,8 +301,9 @@ impl Broker {
         }
         if self.storage.state.takes_commands(store) && !spec.browse {
             let name = self.storage.state.address_of(store);
-            let text =
-                format!("'{name}' is the command queue of a stream: only the broker can consume from it");
+            let text = format!(
+                "'{name}' is the command queue of a publish/subscribe stream: only the broker can consume from it"
+            );
             return Err(Refusal::new(Code::GetInhibited, name, text));
         }
         if is_queue {

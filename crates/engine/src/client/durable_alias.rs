@@ -29,13 +29,13 @@ pub(super) fn address_of_object(
     {
         return Some(Address { object: Some(name.clone()), ..address.clone() });
     }
-    if conn.warnings.is_first("durable beside an object") {
+    if conn.warnings.is_first("subscription hides a named object") {
         tracing::warn!(
             client = %conn.client.id,
             channel = %address.name,
             subscription = %name,
-            "a durable subscription has the name of a named object, but does not receive its events: consume from CHANNEL::NAME, or \
-             set compatibility = \"0.4\" and delete the subscription"
+            "a durable subscription has the same name as a named object, but does not receive its events: consume from CHANNEL::NAME, \
+             or set compatibility = \"0.4\" and delete the subscription"
         );
     }
     None

@@ -49,7 +49,7 @@ fn limit_deliveries(broker: &mut Broker) {
         most,
         client,
         address,
-        "too many unacknowledged messages: closing consumers, starting with this client"
+        "too many unacknowledged messages on the broker: closing consumers, starting with those of this client"
     );
     let text = format!(
         "consumers have {all} unacknowledged messages (limit {most}): acknowledge sooner, or reduce the prefetch (link credit)"

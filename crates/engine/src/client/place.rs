@@ -152,7 +152,7 @@ impl Storage {
         if kind == Kind::Queue && self.state.channels.contains_key(name) {
             tracing::warn!(
                 queue = name,
-                "an auto-created queue has the same name as a channel: addresses without a type now resolve to the queue"
+                "an auto-created queue has the same name as a channel: addresses without a queue or topic prefix now resolve to the queue"
             );
         }
         if kind == Kind::Queue

@@ -63,7 +63,7 @@ impl<T> Slots<T> {
     pub(crate) fn release<K: SlotKey>(&mut self, key: K) {
         let (index, generation) = key.parts();
         let slot = &mut self.slots[index as usize];
-        debug_assert!(slot.0 == generation && slot.1.is_none(), "{key:?} is not reserved");
+        debug_assert!(slot.0 == generation && slot.1.is_none(), "slot {key:?} is not reserved");
         slot.0 = slot.0.wrapping_add(1);
         self.free.push(index);
     }

@@ -63,7 +63,7 @@ impl Storage {
         if let Some(steps) = ClockSteps::parse(text) {
             self.state.clock_steps = Arc::new(steps);
         } else {
-            tracing::warn!(%text, "failed to read the recorded system clock jumps: stored deadlines are not adjusted");
+            tracing::warn!(%text, "failed to read the stored record of system clock changes: stored deadlines are not adjusted");
         }
         self.shift_stores(0);
     }

@@ -492,7 +492,7 @@ impl Storage {
         if durable {
             debug_assert!(
                 record.level() <= self.state.level || matches!(record, Record::Level { .. }),
-                "a member may not be able to read {record:?}"
+                "{record:?} is above the cluster's record level"
             );
             self.work.encoder.append(&record, &mut self.work.pending);
             if !is_about_messages(&record) {

@@ -149,7 +149,7 @@ impl Storage {
     /// Stores an admitted message again under the id that it had in this store. The caller makes it ready for its consumers.
     pub(crate) fn restore_event(&mut self, key: StoreKey, event: StoredEvent, durable: bool) {
         let store = &self.state.stores[key];
-        debug_assert!(event.id < store.next_id && store.log.get(event.id).is_none(), "the id is vacant");
+        debug_assert!(event.id < store.next_id && store.log.get(event.id).is_none(), "event id is in use");
         let leaves = store.leaves_at(&event);
         if durable {
             self.write_body(event.body, store.is_queue());

@@ -87,7 +87,7 @@ fn check_stored(state: &State, admitted: &Admitted) -> Result<(), Refusal> {
     let text = if !admitted.takes_room() {
         "duplicate of a previously stored message"
     } else if admitted.due.is_none() && !state.is_wanted(store, admitted.topic.as_ref()) {
-        "the channel keeps events only for subscribers, and has none"
+        "the channel stores events only while it has subscribers, and it has no subscribers"
     } else {
         return Ok(());
     };

@@ -294,7 +294,7 @@ pub(super) fn meet(storage: &mut Storage, id: BrokerId, name: &str, is_neighbour
     let before = known.map(|known| &known.name).or(met).filter(|before| *before != name).cloned();
     let (mut former, term) = known.map_or((Vec::new(), 0), |known| (known.former.clone(), known.term));
     if term % 2 == 1 {
-        tracing::warn!(broker = %name, "a retired broker has reconnected");
+        tracing::warn!(broker = %name, "a broker that was retired has reconnected to the network");
     }
     former.retain(|former| former != name);
     former.extend(before.clone());
@@ -312,7 +312,8 @@ pub(super) fn meet(storage: &mut Storage, id: BrokerId, name: &str, is_neighbour
 pub(super) fn remember(storage: &mut Storage, id: BrokerId, name: &str, mut former: Vec<String>, term: u32) {
     let all = &storage.state.links.rosters.all;
     if all.len() >= MAX_ROSTERS && !all.contains_key(&id) {
-        tracing::error!(broker = %name, limit = MAX_ROSTERS, "broker limit reached: not storing publications for an additional broker");
+        tracing::error!(broker = %name, limit = MAX_ROSTERS, "limit of known brokers reached: publications are not stored for this \
+             broker's subscribers");
         return;
     }
     former.drain(..former.len().saturating_sub(MAX_FORMER));
@@ -406,7 +407,8 @@ pub(super) fn keep_filter(storage: &mut Storage, broker: BrokerId, filter: &str)
         return;
     };
     if rosters.bytes + filter.len() > MAX_TABLE {
-        tracing::error!(broker = %roster.name, filter, "too many remote topic filters: retire brokers that no longer exist");
+        tracing::error!(broker = %roster.name, filter, "too many topic filters from other brokers: run 'postroad broker retire' for \
+             brokers that no longer exist");
         return;
     }
     kept::begin_keeping(storage, broker);

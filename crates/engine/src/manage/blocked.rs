@@ -45,7 +45,7 @@ pub(super) fn why_link_is_blocked(state: &State, link: &Link) -> Option<String> 
     let remark = if has_include(state, link) {
         ADVICE
     } else {
-        "only explicitly addressed messages and joins are forwarded"
+        "only messages addressed to QUEUE@BROKER and the events of joins are forwarded"
     };
     Some(format!("the filters block all queues and topics {direction} broker '{peer}': {remark}"))
 }
@@ -78,7 +78,7 @@ pub(super) fn why_queue_is_blocked(state: &State, queue: &str) -> Option<String>
         }
         let peer = link.neighbour_name()?;
         Some(format!(
-            "no known consumer matches them, and 'include' or 'exclude' at broker '{peer}' blocks the queue"
+            "no known consumer matches the messages, and 'include' or 'exclude' at broker '{peer}' blocks the queue"
         ))
     })
 }

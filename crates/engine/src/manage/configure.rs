@@ -267,7 +267,8 @@ fn configure_definition<S: Plain>(
     let definition = settings.wrap();
     // A refusal would keep the broker from starting.
     if let Err(refusal) = links::check_strands_nothing(&broker.storage.state, name, &definition) {
-        tracing::warn!(link = %name, error = %refusal, "messages remain queued until the link's previous settings are restored");
+        tracing::warn!(link = %name, error = %refusal, "link settings changed: messages for the peer remain queued until the previous \
+             settings are restored");
     }
     let created = topics::define(broker, name, definition, MadeBy::Configuration)?;
     Ok((created, changes))

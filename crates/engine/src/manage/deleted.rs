@@ -59,7 +59,7 @@ pub(super) fn delete(broker: &mut Broker, key: StoreKey, joins: Vec<JoinKey>) {
     let storage = &mut broker.storage;
     let kept: Vec<_> = kept(&storage.state).map(|(job, store, _)| (job, store.key)).collect();
     if kept.len() >= MOST {
-        forget(storage, kept[0], "the limit of restorable deleted stores was reached");
+        forget(storage, kept[0], "the limit of restorable deleted queues and channels was reached");
     }
     let work = Work::Keep { store: key, until: storage.state.now.wall.saturating_add(time) };
     storage.record(Record::JobStarted { job: JobKey(storage.state.next_job), work }, true);
@@ -90,9 +90,9 @@ pub(crate) fn follow_clock(storage: &mut Storage, by: i64) {
 pub(crate) fn wait(broker: &mut Broker, job: JobKey, store: StoreKey, until: WallMs) {
     let now = broker.storage.state.now;
     if now.wall >= until {
-        forget(&mut broker.storage, (job, store), "keep_deleted expired");
+        forget(&mut broker.storage, (job, store), "the keep_deleted period expired");
     } else if is_needed(&broker.storage.state, store) {
-        forget(&mut broker.storage, (job, store), "its storage space is needed");
+        forget(&mut broker.storage, (job, store), "its storage space is needed for new messages");
     } else {
         // At a round time, so that a job which is woken twice has one timer.
         broker.storage.work.wake_at((now.mono + 1).next_multiple_of(LOOK_EVERY), Task::Job(job));
@@ -100,7 +100,7 @@ pub(crate) fn wait(broker: &mut Broker, job: JobKey, store: StoreKey, until: Wal
 }
 
 fn forget(storage: &mut Storage, (job, store): (JobKey, StoreKey), reason: &str) {
-    tracing::info!(store = %storage.state.stores[store].name, reason, "permanently removing a deleted store");
+    tracing::info!(store = %storage.state.stores[store].name, reason, "permanently removing a deleted queue or channel");
     kept_readers::forget(storage, store);
     storage.record(Record::JobStarted { job, work: Work::Delete { store } }, true);
 }
@@ -191,7 +191,7 @@ fn undelete(storage: &mut Storage, key: StoreKey, name: String) -> Vec<String> {
     let (state, store) = (&storage.state, &storage.state.stores[key]);
     let mut inheriting = state.resolver().altered_store(store, without_inheritance(definition.clone()));
     if super::discards::discarded(state, store, &inheriting).is_some_and(|it| it.messages > 0) {
-        let text = "its inherited settings were restored as explicit settings, because the current policies or defaults would discard \
+        let text = "the inherited settings were restored as explicit settings, because the current policies or defaults would discard \
              messages";
         warnings.push(text.to_owned());
         inheriting = state.resolver().pinned(store, definition, &inheriting);

@@ -155,7 +155,7 @@ fn place(broker: &mut Broker, queue: &str) -> Result<Placed, Refusal> {
         return Err(Refusal::new(
             Code::NotSupported,
             queue,
-            "the name contains wildcards and matches no virtual topic",
+            "the queue name contains wildcards and matches no virtual topic",
         ));
     }
     let name = dialect::queue_of_prefix("", queue);

@@ -38,7 +38,7 @@ fn show_interest(state: &State, channel: &str) -> Result<Response, Refusal> {
     }
     if state.queues.contains_key(channel) {
         let text =
-            format!("'{}' is a queue: only channels are forwarded to peers by interest", shorten(channel));
+            format!("'{}' is a queue: interest-based forwarding applies only to channels", shorten(channel));
         return Err(Refusal::new(Code::InterestNotAChannel, shorten(channel), text));
     }
     let text = format!("there is no channel '{}' on broker {}", shorten(channel), state.settings.name);
@@ -193,7 +193,7 @@ fn conditions_from_here(state: &State, channel: &str, to: &str) -> Vec<Condition
         condition(LINK, Some(link.is_some()), &no_link(), link.map_or(0, |link| link.since)),
         per_event(
             HOPS,
-            if relays { "relay is on: events received by interest are forwarded" } else { "relay is off" },
+            if relays { "relay is on: events from peers are forwarded again" } else { "relay is off" },
         ),
         per_event(ORIGIN, ""),
     ]
@@ -211,7 +211,7 @@ fn conditions_to_here(state: &State, channel: &str, from: &str) -> Vec<Condition
     } else {
         format!("there is no channel '{channel}' at '{own}'")
     };
-    let ask = format!("query broker '{from}'");
+    let ask = format!("unknown here: query broker '{from}'");
     vec![
         condition(CHANNEL, Some(store.is_some()), &no_channel, 0),
         condition(CAN_RECEIVE, Some(receives), &format!("can_receive of '{channel}' is off at '{own}'"), 0),
@@ -242,7 +242,7 @@ const CAN_RECEIVE: &str = "can_receive is on at the receiving broker";
 const SUBSCRIBER: &str = "the channel has a subscriber at the receiving broker";
 const CAN_SEND: &str = "can_send is on at the sending broker";
 const LINK: &str = "a link connects the brokers and sends in that direction";
-const HOPS: &str = "the event was not forwarded here by a peer's can_send, or 'relay' allows another hop";
+const HOPS: &str = "the event did not arrive by interest-based forwarding, or 'relay' allows another hop";
 const ORIGIN: &str = "the event did not come from the receiving broker";
 
 /// A condition, with the reason why it does not hold.

@@ -96,7 +96,7 @@ fn resolve_link(
         let others: Vec<&str> = flows.iter().map(|(queue, _)| queue.as_str()).collect();
         let others = if others.is_empty() { "none".to_owned() } else { others.join(", ") };
         let text = format!(
-            "nothing is in doubt for this request. Queues with in-doubt messages on link '{name}': {others}"
+            "no messages in doubt match this request. Queues with in-doubt messages on link '{name}': {others}"
         );
         return Err(Refusal::new(Code::NothingInDoubt, name, text));
     }
@@ -196,7 +196,9 @@ pub(crate) fn check_strands_nothing(
     }
     let may_meet_another = new.to.is_empty() && new.address != link.settings.address;
     check_nothing_in_doubt(state, name).err().filter(|_| may_meet_another).map_or(Ok(()), |mut refusal| {
-        refusal.message.push_str(". If only the broker's address has changed, set 'to' to its name");
+        refusal
+            .message
+            .push_str(". If only the peer's address has changed, set the link's 'to' to the peer's name");
         Err(refusal)
     })
 }
@@ -271,13 +273,13 @@ pub(super) fn unservable_queue(state: &State, name: &str) -> Option<Refusal> {
 fn lacks(state: &State, neighbour: BrokerId) -> Vec<String> {
     const FEATURES: [&str; 8] = [
         "publication receipts",
-        "delivery counts and message-ids of moved messages",
+        "delivery counts and message-ids of messages moved between brokers",
         "ownership of exclusive queues and message groups",
         "redistribution to idle consumers",
         "more than 16 selectors",
         "buffering of messages for a full queue",
         "removal of outdated retained publications",
-        "subscriptions and retained publications of the network",
+        "network-wide subscriptions and retained publications",
     ];
     let is_known = state.links.network.as_ref().is_some_and(|network| network.is_complete(neighbour));
     let is_old = is_known

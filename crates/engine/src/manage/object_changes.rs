@@ -164,8 +164,9 @@ fn seek_object(broker: &mut Broker, key: ObjectKey, to: EventId) -> Result<(), R
     let Some(object) = state.objects.get(&key) else { return Ok(()) };
     let name = object.name.clone();
     if object.settings.topics.is_some() {
-        let text =
-            format!("'{name}' is a topic subscription and has no position, because topics store no events");
+        let text = format!(
+            "'{name}' is a topic subscription and has no read position, because topics store no events"
+        );
         return Err(Refusal::new(Code::NotSupported, name, text));
     }
     check_unused(state, object, "move")?;
@@ -252,7 +253,7 @@ fn check_empty(name: &str, waiting: u64) -> Result<(), Refusal> {
         return Ok(());
     }
     let text = format!(
-        "the shared object '{name}' has {waiting} events in its queue, which would be lost: consume or purge them first"
+        "the shared named object '{name}' has {waiting} events in its queue, which would be lost: consume or purge them first"
     );
     Err(Refusal::new(Code::IllegalState, name, text))
 }

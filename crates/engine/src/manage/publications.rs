@@ -68,7 +68,7 @@ fn stores(state: &State, from: u64) -> impl Iterator<Item = (u64, Option<StoreKe
 fn holder(state: &State, number: u64, object: Option<ObjectKey>) -> String {
     match object.and_then(|object| state.objects.get(&object)).map(|object| (&object.owner, &*object.name)) {
         None if number == RETAINED => "the store of retained publications".to_owned(),
-        None => "the backlog of slow subscribers and peers".to_owned(),
+        None => "the publication backlog of slow subscribers and peer brokers".to_owned(),
         Some((Owner::Client(client), session::OBJECT)) => format!("the MQTT session of client '{client}'"),
         Some((Owner::Client(client), name)) => format!("subscription '{name}' of client '{client}'"),
         Some((_, name)) => format!("subscription '{name}'"),

@@ -216,7 +216,7 @@ fn waiting_view(state: &State, key: StoreKey) -> Option<RestingView> {
         return Some(RestingView { queue: store.name.to_string(), messages: store.log.len(), reason });
     }
     if let Some((kind, name)) = flow::parked::waits_for(&store.name) {
-        let reason = format!("they came from other brokers, and the {kind} is full");
+        let reason = format!("the messages came from other brokers, and the {kind} is full");
         return Some(RestingView { queue: name.to_owned(), messages: store.log.len(), reason });
     }
     if let Some(broker) =
@@ -260,7 +260,7 @@ fn waiting_view(state: &State, key: StoreKey) -> Option<RestingView> {
     };
     let refused = state.links.outflows.of_queue(key).find_map(|flow| flow.refused.as_ref());
     let reason = match refused {
-        Some(refused) => format!("the peer refuses them: {}", refused.reason),
+        Some(refused) => format!("the peer refuses the messages: {}", refused.reason),
         None => match network::links_serving(state, key) {
             links if links.is_empty() => "no link serves this transmission queue".to_owned(),
             links => links.join("; "),
@@ -309,7 +309,7 @@ fn resting_views(state: &mut State, key: StoreKey, looks: &mut usize) -> Vec<Res
     let is_closed = state.stores[key].expect_queue().routes.are_closed();
     let refused =
         state.links.outflows.of_queue(key).find_map(|flow| flow.refused.as_ref()).filter(|_| is_closed);
-    let refused = refused.map(|refused| format!("the peer refuses them: {}", refused.reason));
+    let refused = refused.map(|refused| format!("the peer refuses the messages: {}", refused.reason));
     let all = [(why(reason), messages)]
         .into_iter()
         .chain(refused.as_deref().map(|refused| (refused, have_way)))
@@ -336,7 +336,7 @@ fn closed(link: &Link) -> Option<String> {
 
 const fn why(no: NoWay) -> &'static str {
     match no {
-        NoWay::Down => "the link is not running at both ends",
+        NoWay::Down => "the link is not running at one or both brokers",
         NoWay::Unlinked => "the peer has no route to a consumer",
         NoWay::Filtered => "a link filter blocks the queue",
         NoWay::Passed => "every route loops back through a broker that the messages have already visited",

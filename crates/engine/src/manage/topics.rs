@@ -182,19 +182,19 @@ pub(super) fn topic_warnings(state: &State, noun: Noun, name: &str) -> Vec<Strin
             && (queue.contains(['#', '+', ',']) || queue.contains("://"))
         {
             return vec![format!(
-                "the entry matches only a queue with the exact name '{queue}'. Specify a single queue name, or NAME.> for all \
+                "the ACL entry matches only a queue with the exact name '{queue}'. Specify a single queue name, or NAME.> for all \
                  queues below NAME"
             )];
         }
         if *own && topic.ends_with(".>") {
-            return vec!["the entry has no effect: 'own' applies only to slash-separated topic levels. Create one entry for each user".to_owned()];
+            return vec!["the ACL entry has no effect: 'own' applies only to slash-separated topic levels. Create one entry for each user".to_owned()];
         }
         let is_known = topic.is_empty()
             || topic.strip_suffix(".>").is_some_and(|stem| !stem.contains(['*', '>']))
             || settings::string_of_object(state, topic).is_some()
             || state.channels.contains_key(topic.as_str());
         let text = format!(
-            "the entry has no effect: no topic object or channel is named '{topic}'. Create one with 'postroad topic create'"
+            "the ACL entry has no effect: no topic object or channel is named '{topic}'. Create one with 'postroad topic create'"
         );
         return Vec::from_iter((!is_known).then_some(text));
     }

@@ -44,7 +44,7 @@ pub(super) fn views(
     let (state, store) = (&broker.storage.state, &broker.storage.state.stores[key]);
     let in_doubt = state.links.outflows.of_queue(key).filter(|flow| flow.line.is_none()).map(|flow| {
         let reason = format!(
-            "they were sent to broker '{}', but the link went down before they were confirmed",
+            "the messages were sent to broker '{}', but the link went down before they were confirmed",
             flow.to
         );
         (flow.given.len() as u64, reason)
@@ -88,7 +88,10 @@ fn why_untaken(state: &State, key: StoreKey, away: &BTreeSet<String>) -> Option<
         |link: &Link| link.sends() && link.limits.crossing(DestinationKind::Queue, name) != Crossing::Never;
     (!away.is_empty() && !state.is_local_dead_letter_queue(key) && state.links.table.values().any(may_cross))
         .then(|| {
-            format!("no known consumer matches them, and these brokers are unreachable: {}", listed(away))
+            format!(
+                "no known consumer matches the messages, and these brokers are unreachable: {}",
+                listed(away)
+            )
         })
 }
 

@@ -252,8 +252,8 @@ impl State {
         let all = (self.outcome_annotation_bytes + section.len() as u64 + OVERHEAD).saturating_sub(before);
         if all > MAX_BYTES {
             let text = format!(
-                "outcome annotations have reached the limit of {MAX_BYTES} bytes: consume the annotated messages, or add \
-                 fewer annotations"
+                "annotations added by consumers to returned messages have reached the limit of {MAX_BYTES} bytes: consume the \
+                 annotated messages, or add fewer annotations"
             );
             return Err(Refusal::new(Code::LimitReached, name, text));
         }

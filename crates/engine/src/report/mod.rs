@@ -164,7 +164,7 @@ impl<'a> Reporter<'a> {
         let (report, address) = match composed {
             Ok(composed) => composed,
             Err(refusal) => {
-                tracing::warn!(error = %refusal, "failed to create a report: the message has no usable reply-to address");
+                tracing::warn!(error = %refusal, "failed to create a report message: the original message has no usable reply-to address");
                 return true;
             }
         };
@@ -198,11 +198,11 @@ impl<'a> Reporter<'a> {
         let taken = self.broker.store_dead_letter(dead_store, queue, &event, &dest, &cause);
         self.broker.storage.state.bodies.release(body, false);
         if taken {
-            tracing::warn!(%dest, reason = %code, "undeliverable report dead-lettered");
+            tracing::warn!(%dest, reason = %code, "undeliverable report message dead-lettered");
         } else {
             tracing::error!(
                 %dest, reason = %code,
-                "report delayed: neither its destination nor the dead-letter queue can accept it. Free space in one of them"
+                "report message delayed: neither its destination nor the dead-letter queue can accept it. Free space in one of them"
             );
         }
         taken

@@ -217,7 +217,7 @@ impl SessionManager<'_> {
         if session.opened == 0 || !(is_later && is_own && has_effect && is_shared_with(state, key, broker)) {
             return;
         }
-        tracing::info!(client, broker = %state.links.rosters.name_of(broker), clean, "client connected to another broker");
+        tracing::info!(client, broker = %state.links.rosters.name_of(broker), clean, "MQTT client connected to another broker");
         if let Some(will) = will {
             // It would replace what the client has retained since.
             let is_dropped = self.state().compatibility.has(Behaviour::RoamingDropsWill);
@@ -256,7 +256,7 @@ impl SessionManager<'_> {
             } else if network.is_crowded() {
                 return tracing::warn!(
                     client,
-                    "routing state limit reached: not announcing this client's session to linked brokers"
+                    "routing table size limit reached: not announcing this client's MQTT session to linked brokers"
                 );
             }
         }

@@ -43,7 +43,7 @@ impl Storage {
             return;
         }
         if compatibility < previous && self.state.broker_id != [0; 16] {
-            tracing::warn!(%previous, %compatibility, "the configuration lowers this data directory's compatibility");
+            tracing::warn!(%previous, %compatibility, "the configured compatibility is lower than the one that this data directory last used");
         }
         let (noun, name) = (RECORDED.0.to_owned(), RECORDED.1.to_owned());
         self.record(Record::Said { noun, name, text: compatibility.to_string() }, true);

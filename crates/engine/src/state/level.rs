@@ -101,7 +101,7 @@ impl Engine {
         crate::link::peer::fencing::store_all(self);
         self.storage().record_baseline();
         self.storage().work.commit();
-        tracing::info!(level, oldest_release = %self.oldest_release(), "record level raised");
+        tracing::info!(level, oldest_release = %self.oldest_release(), "record level raised: releases before oldest_release can't open this data");
         true
     }
 }

@@ -310,7 +310,8 @@ impl Mending {
         if self.engine.state().broker_id == [0; 16] {
             let text = "the stored compatibility setting: start with --compatibility unless the configuration file sets it";
             self.lost.insert(text.to_owned());
-            self.lost.insert("the broker's id: linked brokers will treat it as a replacement".to_owned());
+            self.lost
+                .insert("the broker's id: linked brokers will treat this broker as a replacement".to_owned());
         }
         let bodies = &mut self.engine.storage().state.bodies;
         bodies.sweep();

@@ -272,7 +272,7 @@ impl Broker {
         let Some(entry) = store.log.get(id).cloned() else { return true };
         let cause = Cause {
             code: Code::Expired,
-            text: "its time to live expired before it was consumed".into(),
+            text: "the message's time to live expired before it was consumed".into(),
             component: component(store),
             named_object: None,
             annotations: None,

@@ -197,7 +197,7 @@ impl Broker {
         let stays_on_disk = self.storage.state.bodies.on_disk(event.body) || self.writes_all_dead_letters();
         let facts = Facts { expires: 0, stays_on_disk, ..Facts::of(event) };
         if let Err(refusal) = hooks::publish_to_topic(self, topic, event.body, &facts, extra, None) {
-            tracing::warn!(topic, error = %refusal, "a topic refused a dead letter: using the broker's dead-letter queue instead");
+            tracing::warn!(topic, error = %refusal, "the configured dead-letter topic refused a message: using the broker's dead-letter queue instead");
             return false;
         }
         hooks::Reporter::new(self).failed(event, cause.code);
@@ -496,8 +496,8 @@ impl Storage {
             if queue.blocked.is_empty() {
                 tracing::error!(
                     queue = %name, event = id,
-                    "the dead-letter queue can't accept more messages: they remain in their original queue. Free space, or \
-                     raise its capacity or [limits] memory"
+                    "the dead-letter queue can't accept more messages: undeliverable messages remain in their original queue. Free \
+                     space, or raise its capacity or [limits] memory"
                 );
             }
             queue.blocked.insert(id);

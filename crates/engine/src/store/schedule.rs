@@ -353,7 +353,7 @@ impl Broker {
         let (Some(store), now) = (self.storage.state.store(key), self.storage.state.now.wall) else { return };
         let cause = Cause {
             code: Code::Expired,
-            text: "its time to live expired before its delivery time".into(),
+            text: "the message's time to live expired before its delivery time".into(),
             component: component(store),
             named_object: None,
             annotations: None,

@@ -25,7 +25,7 @@ impl Broker {
         if state.stores[key].is_queue() {
             let cause = Cause {
                 code: Code::Expired,
-                text: "its time to live expired before it arrived".to_owned(),
+                text: "the message's time to live expired before it arrived".to_owned(),
                 component: format!("queue:{}", state.stores[key].name),
                 named_object: None,
                 annotations: None,

@@ -110,7 +110,9 @@ impl<'a> Retry<'a> {
         let on_disk = match store.log.get(id) {
             Some(entry) if is_same(entry.event().body) && !state.is_expired(key, id) => entry.on_disk(),
             Some(entry) if is_same(entry.event().body) => {
-                return Err(self.refusal("another subscriber still holds the expired event"));
+                return Err(
+                    self.refusal("the event has expired, and another subscriber has not acknowledged it yet")
+                );
             }
             None if is_full(store) => return Err(self.refusal("its channel is currently full")),
             None if may_restore && !state.readers_behind(key, id).any(would_get_it) => {

@@ -321,7 +321,7 @@ fn dead_letters_stay_in_a_queue_of_any_name_and_other_messages_there_do_not() {
     pass(&mut net, 5);
     at(&mut net, 1, "got D = plain");
     at(&mut net, 0, "stored dead = near far");
-    assert!(stuck(&mut net.brokers[0]).contains("they are dead letters"));
+    assert!(stuck(&mut net.brokers[0]).contains("the messages are dead letters"));
 }
 
 #[test]

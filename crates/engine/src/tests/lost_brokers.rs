@@ -52,7 +52,11 @@ fn a_subscription_that_waits_for_its_home_raises_an_alarm_and_keeps_its_order() 
         let mut net = lose_home(SUBSCRIPTION, 0);
         play(&mut net, "c: publish topic://news/x 3\npass 9\nd: got D =");
         assert!(blocked(&net, 1)[0].contains("may still be at broker 'a'"), "{:?}", blocked(&net, 1));
-        assert!(blocked(&net, 3)[0].contains("they are waiting at broker 'b'"), "{:?}", blocked(&net, 3));
+        assert!(
+            blocked(&net, 3)[0].contains("the messages are waiting at broker 'b'"),
+            "{:?}",
+            blocked(&net, 3)
+        );
         if returns {
             net.down = None;
         } else {

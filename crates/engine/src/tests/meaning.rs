@@ -182,7 +182,7 @@ fn a_full_queue_holds_up_only_its_own_messages_also_through_a_crash() {
         &mut net,
         "b: queue slow capacity=2; queue other\na: publish slow@b 1..5; publish other@b x\nb: stored other = x",
     );
-    assert_eq!(stuck(&mut net, 1), ["slow 3: they came from other brokers, and the queue is full"]);
+    assert_eq!(stuck(&mut net, 1), ["slow 3: the messages came from other brokers, and the queue is full"]);
     net.crash(1);
     net.cut();
     play(
@@ -270,7 +270,7 @@ fn messages_that_a_neighbour_refuses_are_listed_as_stuck() {
     play(&mut net, "b: channel orders\nac: queue orders\nc: consume C orders\na: publish orders 1");
     assert!(
         stuck(&mut net, 0)[0]
-            .starts_with("orders 1: the peer refuses them: 'orders' is not an ordinary queue")
+            .starts_with("orders 1: the peer refuses the messages: 'orders' is not an ordinary queue")
     );
 }
 
@@ -350,7 +350,7 @@ fn messages_whose_consumers_may_be_behind_a_cut_are_listed_as_stuck() {
     assert!(stuck(&mut net, 0).is_empty());
     part(&mut net, true);
     play(&mut net, "a: publish jobs 1 2");
-    let unknown = "no known consumer matches them, and these brokers are unreachable: b, c";
+    let unknown = "no known consumer matches the messages, and these brokers are unreachable: b, c";
     let picky = format!("picky 1: {unknown}");
     assert_eq!(stuck(&mut net, 0), ["jobs 2: there is no route to these brokers with consumers: c", &picky]);
     play(&mut net, "a: restart checkpoint");
@@ -370,7 +370,7 @@ fn messages_that_a_lost_neighbour_has_not_confirmed_are_listed_as_stuck() {
     net.settle();
     assert_eq!(
         stuck(&mut net, 0),
-        ["jobs 1: they were sent to broker 'b', but the link went down before they were confirmed"]
+        ["jobs 1: the messages were sent to broker 'b', but the link went down before they were confirmed"]
     );
 }
 

@@ -103,7 +103,7 @@ fn later_messages_wait_for_a_consumers_broker_that_holds_earlier_ones() {
             assert_stuck(
                 &mut net,
                 0,
-                "jobs 1: to preserve ordering, they are waiting for earlier messages that may still be at broker 'c'",
+                "jobs 1: to preserve ordering, the messages are waiting for earlier messages that may still be at broker 'c'",
             );
             assert_stuck(&mut net, 1, "may still be at broker 'c', whose link is down");
             net.down = None;

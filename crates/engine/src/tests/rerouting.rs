@@ -51,7 +51,7 @@ fn later_messages_wait_behind_one_in_doubt_while_the_owner_is_reachable_over_ano
             &format!("pass 2\nb: consume N jobs\na: publish jobs 3..4{facts}\npass 30\nb: got N ="),
         );
         assert!(stuck(&mut net, 0)[0].starts_with(
-            "jobs 2: to preserve ordering, they are waiting for earlier messages in doubt on the link to broker 'b'"
+            "jobs 2: to preserve ordering, the messages are waiting for earlier messages in doubt on the link to broker 'b'"
         ));
         net.barred = None;
         play(&mut net, "pass 2\nb: got N = 2..4");

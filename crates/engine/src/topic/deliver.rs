@@ -97,7 +97,7 @@ pub(super) fn replace_filling(
         if filter_of(held) == filter_of(&settings) {
             retained.clone_from(&state.readers[reader].retained);
         } else if unread > 0 {
-            tracing::warn!(subscription = name, unread, "the changed filter also applies to the backlog");
+            tracing::warn!(subscription = name, unread, "the new subscription filter applies to its backlog");
         }
         broker.delete_object_now(before);
     }
@@ -240,7 +240,7 @@ fn put_publication(broker: &mut Broker, topics: &TopicReader, event: &StoredEven
     let log = &broker.storage.state.stores[log];
     let rounds = path.iter().filter(|uid| log.was_identity(**uid)).count();
     if rounds >= ROUNDS || dead.as_ref().is_some_and(|dead| dead.count as usize > ROUNDS) {
-        let text = format!("loop detected at '{}': change the subscription", topics.to);
+        let text = format!("message loop at '{}': change the subscription's destination", topics.to);
         return Err(Refusal::new(Code::RouteLoop, topics.to.clone(), text));
     }
     // A message of an OpenWire client has an id that ActiveMQ recognises. Without rules the copies keep their own ids, as in 0.3.

@@ -235,7 +235,7 @@ fn review_topic_joins(here: &mut Broker) {
             continue;
         }
         let mut rescue = rescues.remove(&key).unwrap_or_else(|| {
-            tracing::info!(%to, "last link to a peer deleted: keeping its publications for brokers with subscribers");
+            tracing::info!(%to, "last link to a peer deleted: its pending publications are kept for the brokers that have subscribers");
             Rescue::default()
         });
         rescue.is_blocked = false;

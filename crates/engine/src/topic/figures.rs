@@ -31,7 +31,7 @@ pub(super) fn publish(broker: &mut Broker, measured: Vec<(String, String)>) {
         let body = hold_body(state, value);
         let extra = Extra { is_local: true, ..Extra::default() };
         if let Err(refusal) = publish::publish_to_topic(broker, &topic, body, &FACTS, extra, None) {
-            tracing::debug!(%topic, error = %refusal, "failed to publish a statistic");
+            tracing::debug!(%topic, error = %refusal, "failed to publish a $SYS statistic");
         }
         broker.storage.state.bodies.release(body, false);
     }

@@ -257,7 +257,8 @@ pub(crate) fn rescue_to_hub(here: &mut Broker, queue: StoreKey, hub: &str, rescu
         if let Some(into) = distant::queue_for(&mut here.storage, hub).filter(|_| passes) {
             copy_publication(here, event, into, None);
         } else {
-            let text = format!("its link was deleted, and the link to hub '{hub}' blocks this topic");
+            let text =
+                format!("the publication's link was deleted, and the link to hub '{hub}' blocks this topic");
             let component = format!("broker:{hub}");
             let cause =
                 Cause { code: Code::UnknownBroker, text, component, named_object: None, annotations: None };

@@ -169,6 +169,10 @@ fn match_of_object(state: &State, topic: &str, key: ObjectKey) -> Option<MatchVi
 
 /// Why a filter matches a topic.
 fn why(filter: &str, topic: &str) -> String {
-    let text = if filter == topic { "subscribed to this exact topic" } else { "its filter matches" };
+    let text = if filter == topic {
+        "the subscription names this exact topic"
+    } else {
+        "the subscription's filter matches"
+    };
     text.to_owned()
 }

@@ -409,10 +409,12 @@ fn dead_letter_barred(here: &mut Broker, queue: StoreKey, id: EventId, to: Broke
     let name = state.links.rosters.name_of(to);
     let has = |mark: Mark| mark.is_set(state, queue, state.stores[queue].origin_of(&event));
     let (code, text) = if has(Mark::Redirected) {
-        let why = "already received it, or has no route for this topic: subscriptions created there later will miss it";
-        (Code::BrokerRetired, format!("its broker was retired, and the successor '{name}' {why}"))
+        let why = "already received the publication, or has no route for this topic: subscriptions created there later will miss it";
+        (Code::BrokerRetired, format!("the destination broker was retired, and its successor '{name}' {why}"))
     } else if has(Mark::Rescued) {
-        let text = format!("its link was deleted, and no other route to broker '{name}' allows this topic");
+        let text = format!(
+            "the publication's link was deleted, and no other route to broker '{name}' allows this topic"
+        );
         (Code::UnknownBroker, text)
     } else {
         return true;

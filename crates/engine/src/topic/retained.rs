@@ -43,7 +43,7 @@ pub(crate) fn check_search(state: &State, filter: &str) -> Result<(), Refusal> {
 /// Adds a search to those of one queued command, which is one step. Further commands wait for a later turn.
 pub(super) fn charge_command(state: &State, spent: &mut usize, filter: &str) -> Result<(), Refusal> {
     if *spent >= LOOKS && state.topics.candidates(filter).nth(1).is_some() {
-        let text = "the topics of this command exceed the search limit for retained publications: send one command per topic";
+        let text = "the topics in this command require scanning too many retained publications: send one command per topic";
         return Err(Refusal::new(Code::LimitReached, shorten(filter), text));
     }
     check_effort(state, filter)?;

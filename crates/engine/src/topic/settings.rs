@@ -79,8 +79,8 @@ pub(crate) fn topics_to_subscribe(state: &State, filter: &str) -> Result<TopicPl
     abroad::check_room_abroad(state, filter)?;
     let (filters, added) = (&state.fanout.filters, state.fanout.filters.steps_added_by(filter));
     if added > 0 && filters.most_steps() + added > MOST_STEPS {
-        let text = "wildcards occur in too many different positions across all subscriptions, which slows down publishing: \
-                    use fewer levels, and use # only at the end";
+        let text = "the subscriptions on this broker use too many different wildcard positions, which slows down publishing: use \
+                    fewer levels, and use # only at the end";
         return Err(Refusal::new(Code::LimitReached, shorten(filter), text));
     }
     if let Some((Switch::Disabled, object)) =

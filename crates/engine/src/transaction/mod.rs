@@ -281,7 +281,7 @@ fn check_size(operations: usize, cost: usize, searched: u64) -> Result<(), Refus
         return Err(too_costly());
     } else if searched >= MAX_SEARCHED {
         format!(
-            "the transaction has reached the limit of {MAX_SEARCHED} copies of publications for subscriptions"
+            "the transaction has reached the limit of {MAX_SEARCHED} publication copies for subscriptions"
         )
     } else {
         return Ok(());

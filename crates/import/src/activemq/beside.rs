@@ -147,7 +147,7 @@ impl Importer<'_> {
         let logins = if has_passwords && is_spring {
             "the console's roles in jetty-security.xml are not imported: add its administrators to the group admin"
         } else if has_passwords {
-            "web console administrators are imported as users in the group admin; one is skipped if a broker user has the same name \
+            "web console administrators are imported as users in the group admin, except those with the same name as a broker user \
              but a different password"
         } else {
             "web console users were not imported, because defining users would require all clients to authenticate"

@@ -44,7 +44,7 @@ impl Importer<'_> {
                 self.deleted.extend(queues);
                 (
                     Fate::Changed,
-                    "[auto_create] delete_after, set to the longest timeout of all policies. Only empty auto-created queues are deleted",
+                    "mapped to [auto_create] delete_after, set to the longest timeout of all policies. Only empty auto-created queues are deleted",
                 )
             };
             for name in TIMES.into_iter().chain(["gcInactiveDestinations"]) {
@@ -60,9 +60,9 @@ impl Importer<'_> {
             let mut topics = self.covered(entry, "topic");
             let block = children(entry).find(|child| tag(*child) == "pendingMessageLimitStrategy");
             if topics.is_empty() && !entry.has_attribute("topic") {
-                block
-                    .into_iter()
-                    .for_each(|it| self.reading.whole(it, Fate::Needless, "applies only to topics"));
+                block.into_iter().for_each(|it| {
+                    self.reading.whole(it, Fate::Needless, "this setting applies only to topics")
+                });
                 continue;
             }
             let constant = block
@@ -70,7 +70,7 @@ impl Importer<'_> {
             let limit = constant.and_then(|it| self.reading.number(it, "limit", -1..=i32::MAX));
             match block {
                 Some(block) if limit == Some(-1) => {
-                    self.reading.whole(block, Fate::Needless, "there is no limit by default");
+                    self.reading.whole(block, Fate::Needless, "pending messages are unlimited by default");
                 }
                 _ => strategies.extend(block),
             }
@@ -87,9 +87,9 @@ impl Importer<'_> {
                 self.out.table(Head::Limits).set("max_pending", limit.max(1));
                 (
                     Fate::Changed,
-                    "[limits] max_pending, set to the highest limit of all policies. It does not apply to MQTT clients or to topics \
-                                 defined as a [[channel]] in this file. Prefetched messages are not counted; for AMQP and STOMP, \
-                                 max_window limits the prefetch",
+                    "mapped to [limits] max_pending, set to the highest limit of all policies. It does not apply to MQTT clients or \
+                                 to topics defined as a [[channel]] in this file. Prefetched messages are not counted; for AMQP and \
+                                 STOMP, max_window limits the prefetch",
                 )
             }
             None => (

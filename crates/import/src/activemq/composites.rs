@@ -58,7 +58,7 @@ impl Importer<'_> {
                 self.queues.insert(own.clone());
                 self.join(&channel, &address(Kind::Queue, own), None)?;
                 format!(
-                    "Consumers of this name receive from the queue '{own}'; other brokers use that name too"
+                    "Consumers of this name receive from the queue '{own}', and other brokers also address it by that name"
                 )
             }
             None => "Consuming from this name is refused".to_owned(),
@@ -82,7 +82,7 @@ impl Importer<'_> {
             "Senders are also refused, because no forwardTo destination was imported. "
         };
         let note = format!(
-            "an [[alias]] of the [[channel]] '{channel}', with joins. {consumers}. {senders}Without authentication, \
+            "mapped to an [[alias]] of the [[channel]] '{channel}', with joins. {consumers}. {senders}Without authentication, \
              subscribers to all topics also receive its messages"
         );
         self.reading.note(rule, Fate::Changed, &note);
@@ -145,7 +145,7 @@ impl Importer<'_> {
         if let Err(why) = self.topic(&topic) {
             return self.reading.whole(rule, Fate::Missing, &why);
         }
-        let note = "a [[channel]] with a [[join]] for each destination";
+        let note = "mapped to a [[channel]] with a [[join]] for each destination";
         self.reading.note(rule, Fate::Changed, note);
         self.reading.attribute(rule, "name", Fate::Changed, note);
         if self.reading.flag(rule, "forwardOnly") == Some(false) {
@@ -174,7 +174,7 @@ impl Importer<'_> {
                 match joins {
                     Ok(1) => self.reading.whole(destination, Fate::Taken, "[[join]]"),
                     Ok(_) => {
-                        let note = "a [[join]] for each name; ActiveMQ does not split a list in forwardTo";
+                        let note = "mapped to a [[join]] for each listed name, although ActiveMQ does not split a list in forwardTo";
                         self.reading.whole(destination, Fate::Changed, note);
                     }
                     Err(why) => {

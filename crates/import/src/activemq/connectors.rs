@@ -63,8 +63,8 @@ impl Importer<'_> {
             if self.has_activemq_neighbours
                 && self.reading.flag(connector, "auditNetworkProducers") == Some(true)
             {
-                let note = "not needed here. Switch it off on the remaining ActiveMQ brokers, or they may deliver duplicates to \
-                            virtual topic queues";
+                let note = "Postroad does not need this option. Disable it on the remaining ActiveMQ brokers, or they may deliver \
+                            duplicates to virtual topic queues";
                 self.reading.attribute(connector, "auditNetworkProducers", Fate::Changed, note);
             }
             self.reading.known(connector, CONNECTOR);
@@ -111,7 +111,7 @@ impl Importer<'_> {
             Some(_) if option == FRAME_SIZE => {
                 (Fate::Changed, "is set to the largest value among the connectors, for all listeners")
             }
-            Some(_) => (Fate::Changed, "is set to the sum, shared by all listeners"),
+            Some(_) => (Fate::Changed, "is set to the sum of all connectors, shared by all listeners"),
         };
         for (connector, _) in served.iter().filter(|(_, uri)| uri.option(option).is_some()) {
             self.reading.note(*connector, fate, &format!("option {option}: {setting} {why}"));
@@ -184,7 +184,7 @@ impl Importer<'_> {
             self.is_reachable = true;
         }
         if scheme.starts_with("auto") {
-            notes.push("supports only OpenWire and AMQP: add listeners for MQTT and STOMP".to_owned());
+            notes.push("this port serves only OpenWire and AMQP: add MQTT and STOMP listeners".to_owned());
         }
         if tls {
             notes.push(CERTIFICATE.to_owned());
@@ -207,8 +207,8 @@ impl Importer<'_> {
                 }
                 _ => {
                     let names = &super::flow_control::SEND_FAILS;
-                    let note = "imported only for queues with a memoryLimit. Otherwise producers are blocked while memory is low, and \
-                         refused at the disk limit";
+                    let note = "imported only for queues with a memoryLimit. For other queues, producers are blocked while memory is \
+                         low, and refused at the disk limit";
                     self.reading.known(element, &[(names, Fate::Missing, note)]);
                 }
             }
@@ -236,8 +236,8 @@ impl Importer<'_> {
                 self.out.table(Head::Limits).set("max_stored", show_size(limit.min(1 << 50)));
                 (
                     Fate::Changed,
-                    "[limits] max_stored, which counts message bytes, not file sizes. At the limit, sends from \
-                                 clients are refused instead of blocked; messages from other brokers are still accepted",
+                    "mapped to [limits] max_stored, which counts message bytes, not file sizes. At the limit, sends from clients are \
+                                 refused instead of blocked; messages from other brokers are still accepted",
                 )
             }
             None if percent.is_some() => {

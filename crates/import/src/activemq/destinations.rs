@@ -62,7 +62,7 @@ impl Importer<'_> {
             return Ok("the broker's dead-letter queue always exists".to_owned());
         }
         if self.composite_queues.contains(name) {
-            return Ok("the [[alias]] of a composite queue".to_owned());
+            return Ok("defined as the [[alias]] of a composite queue".to_owned());
         }
         if !self.queues.contains(name) {
             let settings = self.own_settings(name);

@@ -41,9 +41,9 @@ impl Importer<'_> {
         settings.block_when_full = !fails;
         settings.block_timeout = timeout.filter(|_| !fails).unwrap_or(0);
         let note = match (fails, timeout) {
-            (true, _) => "max_bytes: a full queue refuses messages instead of blocking producers",
-            (false, Some(_)) => "max_bytes, block_when_full and block_timeout",
-            (false, None) => "max_bytes and block_when_full",
+            (true, _) => "mapped to max_bytes: a full queue refuses messages instead of blocking producers",
+            (false, Some(_)) => "mapped to max_bytes, block_when_full and block_timeout",
+            (false, None) => "mapped to max_bytes and block_when_full",
         };
         self.reading.whole(cursor, Fate::Taken, note);
         let known = [Some(at_once), timeout.map(|_| after_timeout)].into_iter().flatten();

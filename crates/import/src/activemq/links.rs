@@ -41,7 +41,7 @@ const CONNECTOR: &[Known] = &[
         Fate::Needless,
         "",
     ),
-    (&["useCompression"], Fate::Missing, "messages are forwarded unchanged"),
+    (&["useCompression"], Fate::Missing, "links do not compress or convert messages"),
     (&["useVirtualDestSubs"], Fate::Missing, "links forward a virtual topic's queues, not the topic itself"),
 ];
 
@@ -79,8 +79,8 @@ impl Importer<'_> {
             let settings = self.link_settings(connector);
             self.reading.known(connector, CONNECTOR);
             if settings.direction == Direction::Out {
-                let note = "unidirectional: if the peer is Postroad, define a link with the same name and direction = \"in\" \
-                     there, or messages will also flow in reverse";
+                let note = "the connector is unidirectional: if the peer is Postroad, define a link with the same name and direction \
+                     = \"in\" there, or messages will also flow in reverse";
                 self.reading.note(connector, Fate::Changed, note);
             }
             if settings.direction == Direction::Both {
@@ -125,7 +125,7 @@ impl Importer<'_> {
         // The specific settings win over the common one.
         if let Some(ttl) = reading.number(connector, "networkTTL", -1..=i16::MAX) {
             (link.message_ttl, link.consumer_ttl) = (ttl, ttl);
-            reading.attribute(connector, "networkTTL", Fate::Taken, "message_ttl and consumer_ttl");
+            reading.attribute(connector, "networkTTL", Fate::Taken, "mapped to message_ttl and consumer_ttl");
         }
         if let Some(ttl) = reading.number(connector, "messageTTL", -1..=i16::MAX) {
             link.message_ttl = ttl;
@@ -203,7 +203,7 @@ impl Importer<'_> {
                 connector,
                 "staticBridge",
                 Fate::Taken,
-                "an include list that matches no destination",
+                "mapped to an include list that matches no destination, so only static destinations are forwarded",
             );
         }
     }
@@ -249,7 +249,7 @@ impl Importer<'_> {
             if is_remote { ("remoteUserName", "remotePassword") } else { ("userName", "password") };
         let known = |text: &str| (!text.is_empty()).then(|| text.to_owned());
         let Some(user) = self.reading.parsed(connector, user_key, known, "is not a valid user name") else {
-            self.reading.attribute(connector, password_key, Fate::Missing, "applies only if a user is set");
+            self.reading.attribute(connector, password_key, Fate::Missing, "a password requires a user name");
             return None;
         };
         let file = self.out.password_file("", &user);
@@ -331,9 +331,9 @@ impl Importer<'_> {
             }
             Ok(_) => {
                 let note = if self.has_activemq_neighbours {
-                    "[[link]]: the peer can be ActiveMQ or Postroad; with ActiveMQ, messages are delivered at least once"
+                    "mapped to a [[link]]: the peer can be ActiveMQ or Postroad; with ActiveMQ, messages are delivered at least once"
                 } else {
-                    "[[link]]: the peer must be a Postroad broker with an AMQP listener on this port"
+                    "mapped to a [[link]]: the peer must be a Postroad broker with an AMQP listener on this port"
                 };
                 self.reading.attribute(connector, "uri", Fate::Changed, note);
             }

@@ -247,9 +247,9 @@ impl<'o> Importer<'o> {
                 self.channel_base.store_type = StoreType::Reliable;
             }
             let note = if persistent {
-                "this is the default"
+                "persistence is enabled by default"
             } else {
-                "type = \"reliable\" in [defaults]: messages are kept in memory"
+                "mapped to type = \"reliable\" in [defaults]: messages are kept in memory"
             };
             self.reading.attribute(broker, "persistent", Fate::Taken, note);
         }
@@ -338,7 +338,7 @@ impl<'o> Importer<'o> {
         queues.comment("Defaults for every queue, including auto-created ones.");
         crate::document::differences(queues, &self.queue_base, &QueueSettings::default());
         let channels = self.out.table(Head::DefaultChannel);
-        channels.comment("Topics keep messages only until subscribers have them.");
+        channels.comment("Topics keep messages only until all subscribers have received them.");
         crate::document::differences(channels, &self.channel_base, &ChannelSettings::default());
     }
 }

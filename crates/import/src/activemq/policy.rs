@@ -61,7 +61,7 @@ const ENTRY: &[Known] = &[
             "gcWithNetworkConsumers",
         ],
         Fate::Needless,
-        "this entry does not delete inactive destinations",
+        "this policy entry does not delete inactive destinations",
     ),
     (
         &[
@@ -80,7 +80,7 @@ const ENTRY: &[Known] = &[
     (
         &["timeBeforeDispatchStarts", "consumersBeforeDispatchStarts"],
         Fate::Needless,
-        "applies only to queues",
+        "this setting applies only to queues",
     ),
 ];
 
@@ -102,7 +102,7 @@ const OF_OTHER_KIND: &[Known] = &[(
         "useQueueForTopicMessages",
     ],
     Fate::Needless,
-    "this entry applies to a different destination type",
+    "this policy entry applies to a different destination type",
 )];
 
 /// Attributes of dead-letter strategies that become nothing.
@@ -212,8 +212,8 @@ impl Importer<'_> {
         self.last_images.extend(topics.into_iter().map(str::to_owned));
         let all: Vec<&str> = self.last_images.iter().map(String::as_str).collect();
         self.out.table(Head::Broker).set("retain_topics", all);
-        let note = "retain_topics: the last publication is retained, also across restarts, and sent to new STOMP, AMQP and MQTT \
-             subscribers";
+        let note = "mapped to retain_topics: the last publication is retained, also across restarts, and sent to new STOMP, AMQP and \
+             MQTT subscribers";
         self.reading.whole(block, Fate::Changed, note);
         true
     }
@@ -350,7 +350,7 @@ impl Importer<'_> {
                 settings.redelivery.dead_letter_queue = Some(name.clone());
                 settings.expiry_queue = Some(name);
             }
-            self.reading.whole(holder, Fate::Taken, "dead_letter_queue and expiry_queue");
+            self.reading.whole(holder, Fate::Taken, "mapped to dead_letter_queue and expiry_queue");
         }
     }
 }

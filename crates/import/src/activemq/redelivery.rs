@@ -19,7 +19,7 @@ impl Importer<'_> {
     pub(super) fn redelivery(&mut self, broker: Element<'_>) {
         let mut fallback = None;
         for plugin in plugins(broker).filter(|plugin| tag(*plugin) == "redeliveryPlugin") {
-            self.reading.note(plugin, Fate::Taken, "queue redelivery settings");
+            self.reading.note(plugin, Fate::Taken, "mapped to the redelivery settings of queues");
             for name in ["fallbackToDeadLetter", "sendToDlqIfMaxRetriesExceeded"] {
                 let fate =
                     if self.reading.is(plugin, name) == Some(true) { Fate::Needless } else { Fate::Missing };
@@ -58,7 +58,7 @@ impl Importer<'_> {
         let reading = &mut self.reading;
         if let Some(count) = reading.number(entry, "maximumRedeliveries", -1..=i32::MAX - 1) {
             settings.max_delivery_attempts = if count < 0 { -1 } else { count + 1 };
-            let note = "max_delivery_attempts, including the first attempt";
+            let note = "mapped to max_delivery_attempts, including the first attempt";
             reading.attribute(entry, "maximumRedeliveries", Fate::Taken, note);
         }
         let delays = ["initialRedeliveryDelay", "redeliveryDelay"];
@@ -93,7 +93,7 @@ impl Importer<'_> {
                 "maximumRedeliveryDelay",
                 limit.is_some(),
                 Fate::Taken,
-                "max_redelivery_delay, if backoff is enabled",
+                "mapped to max_redelivery_delay, if backoff is enabled",
             ),
         ] {
             if is_read {

@@ -23,14 +23,14 @@ const PLUGINS: &[Known] = &[
         Fate::Missing,
         "define each user as a [[user]] with its groups, and a password or certificate = true",
     ),
-    (&["statisticsBrokerPlugin"], Fate::Taken, "[broker] activemq_tools, for OpenWire and STOMP"),
+    (&["statisticsBrokerPlugin"], Fate::Taken, "mapped to [broker] activemq_tools, for OpenWire and STOMP"),
     (&["loggingBrokerPlugin"], Fate::Missing, "use the REST API, the metrics or the log instead"),
     (&["runtimeConfigurationPlugin"], Fate::Changed, "after editing the file, run 'postroad config reload'"),
     (&["discardingDLQBrokerPlugin"], Fate::Missing, "dead letters are retained until they are deleted"),
     (
         &["timeStampingBrokerPlugin"],
         Fate::Missing,
-        "the time to live always counts from arrival; limit it with [defaults.queue] expiry_default and expiry_max",
+        "the time to live always starts when the message arrives; limit it with [defaults.queue] expiry_default and expiry_max",
     ),
 ];
 
@@ -116,7 +116,7 @@ impl<'o> Importer<'o> {
                 self.reading.whole(
                     plugin,
                     Fate::Missing,
-                    &format!("its users are granted no permissions: {why}"),
+                    &format!("the plugin's users are granted no permissions: {why}"),
                 );
             }
         }
@@ -182,7 +182,7 @@ impl<'o> Importer<'o> {
                 self.reading.note(plugin, fate, &format!("user '{}': {note}", crate::account::shown(name)));
             }
         }
-        let note = "a [[user]] for each user in the properties files next to this file; other login modules are not imported";
+        let note = "mapped to a [[user]] for each user in the properties files next to this file; other login modules are not imported";
         self.reading.whole(plugin, Fate::Changed, note);
     }
 
@@ -221,14 +221,14 @@ impl<'o> Importer<'o> {
         let list = self.reading.text(user, "groups").unwrap_or_default();
         let (fate, note) = self.define_user(name, password.as_deref(), groups(&list));
         let note_of_name = if self.link_users.contains(name) {
-            "[[user]] with link = true for all brokers"
+            "mapped to a [[user]] with link = true for all brokers"
         } else {
-            "[[user]]; add link = true and brokers = [\"NAME\"] if other brokers log in with this name"
+            "mapped to a [[user]]; add link = true and brokers = [\"NAME\"] if other brokers log in with this name"
         };
         self.reading.attribute(user, "username", Fate::Taken, note_of_name);
         self.reading.attribute(user, "password", fate, &note);
         let note = if has_rights {
-            "groups; add operators to the group 'admin'"
+            "mapped to the user's groups; add operators to the group 'admin'"
         } else {
             "without an authorizationPlugin, every user can access all destinations; add operators to the group 'admin'"
         };
@@ -325,7 +325,7 @@ impl<'o> Importer<'o> {
         }
         if places.is_empty() {
             return Err(
-                "matches no topic defined in this file: add a [[topic]] and an [[authority]] for each topic"
+                "the pattern matches no topic defined in this file: add a [[topic]] and an [[authority]] for each topic"
                     .to_owned(),
             );
         }

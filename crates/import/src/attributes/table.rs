@@ -36,7 +36,7 @@ const NO_EVENTS: &str = "event messages are not supported: use the log and the m
 const ALWAYS_COUNTED: &str = "statistics are always collected: see 'postroad status' and the metrics";
 const EQUAL_INSTANCES: &str = "all instances of a cluster queue have the same rank and priority";
 const NEEDS_MEMBERS: &str =
-    "visible to other cluster members only if their import includes this script with --member";
+    "the object is visible to other cluster members only if their import includes this script with --member";
 const DEAD_LETTER: &str = "a publication that a subscriber's queue can't accept becomes a dead letter; the publisher is not affected";
 
 /// The `max_message_size` that holds this much data.
@@ -177,9 +177,9 @@ pub(super) const SHOWN: &[Attribute] = &[
     Attribute("USAGE", &[Local], Words("transmission", &[("NORMAL", "false"), ("XMITQ", "true")])),
     Attribute("USAGE", &[Model], Differs("NORMAL", "a dynamic queue can't be a transmission queue: define a local queue")),
     Attribute("SHARE", STORES, Caveat(&Words("exclusive", &[("SHARE", "false"), ("NOSHARE", "true")]),
-        "NOSHARE", "exclusive: additional consumers wait as standbys, and MQI applications are refused")),
+        "NOSHARE", "mapped to exclusive: additional consumers wait as standbys, and MQI applications are refused")),
     Attribute("DEFSOPT", STORES, Caveat(&Shown(&Words("mqi.exclusive_input", &[("SHARED", "null"), ("EXCL", "true")]), input_option),
-        "EXCL", "mqi.exclusive_input, which applies only to MQI applications; JMS consumers still share a non-exclusive queue")),
+        "EXCL", "mapped to mqi.exclusive_input, which applies only to MQI applications; JMS consumers still share a non-exclusive queue")),
     Attribute("BOTHRESH", STORES, Converted("max_delivery_attempts",
         |it| Value::Number(it["max_delivery_attempts"].as_i64().unwrap_or_default().max(0)), set_threshold)),
     Attribute("BOQNAME", STORES, Text("dead_letter_queue")),
@@ -196,7 +196,7 @@ pub(super) const SHOWN: &[Attribute] = &[
     Attribute("DEFPRESP", QUEUES, Ineffective("SYNC", "a put is asynchronous only with MQPMO_ASYNC_RESPONSE")),
     Attribute("DEFREADA", &[Local, Model, Alias], Ineffective("NO", "read-ahead is not supported")),
     Attribute("DISTL", &[Local, Model, Manager], Ineffective("NO", "distribution lists are not supported")),
-    Attribute("RETINTVL", STORES, Ineffective("999999999", "informational only, as in IBM MQ")),
+    Attribute("RETINTVL", STORES, Ineffective("999999999", "the attribute is informational only, as in IBM MQ")),
     Attribute("ACCTQ MONQ STATQ", STORES, Ineffective("QMGR", ALWAYS_COUNTED)),
     Attribute("QDEPTHHI", STORES, Ineffective("80", NO_EVENTS)),
     Attribute("QDEPTHLO", STORES, Ineffective("20", NO_EVENTS)),
@@ -206,7 +206,7 @@ pub(super) const SHOWN: &[Attribute] = &[
     Attribute("QSVCIEV", STORES, Ineffective("NONE", NO_EVENTS)),
     Attribute("QSVCINT", STORES, Ineffective("999999999", NO_EVENTS)),
     // `TRIGGER` and `TRIGTYPE` are one setting, so the caller combines them.
-    Attribute("TRIGGER", &[Local], Shown(&Fixed("TRIGGER NOTRIGGER", "specify it without a value"),
+    Attribute("TRIGGER", &[Local], Shown(&Fixed("TRIGGER NOTRIGGER", "specify this keyword without a value"),
         |it| Value::Word(if is_triggered(it) { "TRIGGER" } else { "NOTRIGGER" }))),
     Attribute("TRIGTYPE", &[Local], Shown(&Words("trigger.type", TRIGGER_TYPES), trigger_type)),
     Attribute("TRIGDPTH", &[Local], Number("trigger.depth", 1, MAX)),
@@ -278,12 +278,12 @@ pub(super) const UNSHOWN: &[Attribute] = &[
     Attribute("MCAST", &[Topic], Fixed("ASPARENT DISABLED", "multicast is not supported")),
 
     Attribute("SUBID SUBTYPE SELTYPE DISTYPE VARUSER PUBACCT PUBAPPID", &[Subscription], Ignored),
-    Attribute("REQONLY", &[Subscription], Fixed("NO", "publications are always delivered to the queue without a request")),
+    Attribute("REQONLY", &[Subscription], Fixed("NO", "publications on request are not supported: they are always delivered to the queue")),
     Attribute("EXPIRY", &[Subscription], Fixed("UNLIMITED", "subscriptions do not expire")),
     Attribute("PUBPRTY", &[Subscription], Fixed("ASPUB", "messages keep the priority set by the publisher")),
     Attribute("SUBSCOPE", &[Subscription], Fixed("ALL", "subscriptions have no scope: set scope on a [[topic]]")),
     Attribute("SUBLEVEL", &[Subscription], Fixed("1", "subscription levels are not supported")),
-    Attribute("PSPROP", &[Subscription], Fixed("MSGPROP NONE", "set 'form' on the [[subscription]]")),
+    Attribute("PSPROP", &[Subscription], Fixed("MSGPROP NONE", "to add a header to publications, set 'form' on the [[subscription]]")),
     Attribute("SUBUSER", &[Subscription], Fixed("mqm", "subscriptions in the configuration file are not subject to permissions")),
     Attribute("DESTCORL USERDATA", &[Subscription], Fixed("000000000000000000000000000000000000000000000000",
         "messages keep the correlation id and properties set by the publisher")),
@@ -295,12 +295,12 @@ pub(super) const UNSHOWN: &[Attribute] = &[
     Attribute("ACCTQ MONQ STATQ MONCHL STATCHL", &[Manager], Ineffective("", ALWAYS_COUNTED)),
     Attribute("AUTHOREV CHADEV CHLEV CMDEV CONFIGEV INHIBTEV LOCALEV LOGGEREV REMOTEEV SSLEV BRIDGEEV", &[Manager], Fixed("DISABLED", NO_EVENTS)),
     Attribute("REPOS REPOSNL", &[Manager], Ineffective("", "linked brokers exchange the network topology automatically")),
-    Attribute("PSMODE", &[Manager], Fixed("ENABLED COMPAT", "topics are always enabled")),
+    Attribute("PSMODE", &[Manager], Fixed("ENABLED COMPAT", "publish/subscribe is always enabled")),
     Attribute("CLWLEXIT", &[Manager], Fixed("", "exits are not supported")),
     Attribute("CHLAUTH CONNAUTH CHAD CHADEXIT", &[Manager], Fixed("DISABLED NO NONE OFF QMGR 0",
         "users are defined as [[user]]; any authenticated broker can connect")),
     Attribute("SSLKEYR SSLKEYRPWD KEYRPWD SSLCRYP SSLCRLNL SSLFIPS SSLRKEYC CERTLABL CERTVPOL CERTQSGL REVDNS", &[Manager],
-        Ineffective("", "applies only to channels with SSLCIPH, which are reported separately")),
+        Ineffective("", "this attribute applies only to channels with SSLCIPH, which are reported separately")),
 ];
 
 /// The rows that replace the others for a transmission queue, which only links consume.

@@ -350,8 +350,8 @@ fn fate_of(command: &Command) -> (Fate, &'static str) {
     } else if command.value("TYPE") == "ADDRESSMAP" {
         (
             Fate::Changed,
-            "allow_from and deny_from apply per listener, and allow the addresses of all its channels; one unrestricted channel makes \
-             the listener unrestricted. Permissions depend only on the user",
+            "allow_from and deny_from apply per listener, so the listener allows the addresses of all its MQ channels, and is \
+             unrestricted if any channel is. Permissions depend only on the user",
         )
     } else {
         fate_of_named(command)
@@ -369,15 +369,18 @@ fn fate_of_named(command: &Command) -> (Fate, &'static str) {
         ),
         ("QMGRMAP", false) => (
             Fate::Changed,
-            "brokers are blocked by name: omit this one from 'brokers' of the link's [[user]], and give it no password",
+            "to block this broker, omit it from 'brokers' of the link's [[user]], and give it no password",
         ),
-        (_, false) => (Fate::Changed, "blocked for all addresses, unless another channel allows it"),
+        (_, false) => (
+            Fate::Changed,
+            "the rule blocks this identity for all addresses, unless another channel allows it",
+        ),
         _ if !is_everywhere => {
             (Fate::Missing, "users can't be restricted to an address, so this rule grants no access")
         }
         ("USERMAP", true) => (
             Fate::Changed,
-            "the client logs in as the [[user]] for its mapped MCAUSER: add that user's groups",
+            "the client logs in as the [[user]] created for the mapped MCAUSER: add that user's groups",
         ),
         _ if common_name(command.value("SSLPEER")).is_some() => (Fate::Changed, CERTIFICATE_USER),
         _ => (

@@ -25,7 +25,7 @@ impl Importer {
             "SVRCONN" => {
                 self.listened(object, "clients connect to the [[listener]] and log in as a [[user]]");
             }
-            "CLNTCONN" => self.whole(object, Fate::Needless, "configure the address in the application"),
+            "CLNTCONN" => self.whole(object, Fate::Needless, "set the broker's address in the application"),
             "AMQP" => self.own_port(object, "amqp", 5672),
             "MQTT" => self.own_port(object, "mqtt", 1883),
             "SDR" | "SVR" if !is_called => self.link(object, Direction::Out, Initiate::Always),
@@ -33,7 +33,7 @@ impl Importer {
             "SVR" => self.link(object, Direction::Out, Initiate::Never),
             "RCVR" | "RQSTR" => self.link(object, Direction::In, Initiate::Never),
             "CLUSSDR" if self.cluster.has_receiver(&object) => {
-                self.whole(object, Fate::Changed, "replaced by the [[link]] to that member");
+                self.whole(object, Fate::Changed, "replaced by the [[link]] to that cluster member");
             }
             "CLUSSDR" => {
                 let to = match self.member_of(&object) {
@@ -41,8 +41,8 @@ impl Importer {
                     None => "If that member also connects to this one, set 'to' to its name",
                 };
                 let note = &format!(
-                    "a bidirectional link to one member, through which all others are reached. To avoid this single point of failure, \
-                     add their scripts with --member. {to}"
+                    "mapped to a bidirectional link to one cluster member, through which all others are reached. To avoid this single \
+                     point of failure, add their scripts with --member. {to}"
                 );
                 self.value(&mut object, "CLUSTER", Fate::Changed, note);
                 self.value(&mut object, "CLUSNL", Fate::Changed, note);
@@ -131,7 +131,8 @@ impl Importer {
             return self.whole(object, Fate::Missing, "the port is used by another listener");
         };
         self.inbound(&mut object);
-        let tls = self.tls(&mut object, &format!("tls = true, with Postroad's cipher suites: {CERTIFICATE}"));
+        let tls = self
+            .tls(&mut object, &format!("mapped to tls = true, with Postroad's cipher suites: {CERTIFICATE}"));
         let description = self.description(&mut object);
         let listener = self.out.listener(protocol, &address, tls).comment(&description);
         // Channels for MQTT have no CHLAUTH.
@@ -139,7 +140,7 @@ impl Importer {
             self.rules.write(listener, std::slice::from_ref(&object.name), false);
         }
         self.lost(&mut object, keywords::CLIENTS);
-        self.whole(object, Fate::Changed, "a [[listener]], at which clients log in as a [[user]]");
+        self.whole(object, Fate::Changed, "mapped to a [[listener]], where clients log in as a [[user]]");
     }
 
     fn link(&mut self, mut object: Object, direction: Direction, initiate: Initiate) {
@@ -165,7 +166,7 @@ impl Importer {
                 &mut object,
                 "CONNAME",
                 Fate::Changed,
-                "address: the peer must have an AMQP listener at this address",
+                "mapped to the link's address: the peer must have an AMQP listener at this address",
             );
             link.address = addresses(&names.unwrap_or_default(), scheme, USUAL_PORT);
             link.auth = Some(link_auth());
@@ -175,7 +176,7 @@ impl Importer {
             && !matches!(object.text("MCAUSER").trim(), "" | "mqm")
         {
             link.rights = LinkRights::Granted;
-            let note = "rights = \"granted\": the peer can send only to destinations that an [[authority]] grants to user:BROKER";
+            let note = "mapped to rights = \"granted\": the peer can send only to destinations that an [[authority]] grants to user:BROKER";
             self.value(&mut object, "MCAUSER", Fate::Changed, note);
         }
         let queue = self.value(&mut object, "XMITQ", Fate::Taken, "xmitq");

@@ -123,8 +123,9 @@ impl Cluster {
                 |why: String| Fault::new(1, format!("the script of member {number} can't be used: {why}"));
             let script = script::read(&other.script).map_err(|it| fault(it.to_string()))?;
             let name = other.name.clone().or(script.queue_manager);
-            let name =
-                name.ok_or_else(|| fault("it has no queue manager name: use --member NAME=FILE".to_owned()))?;
+            let name = name.ok_or_else(|| {
+                fault("the script contains no queue manager name: use --member NAME=FILE".to_owned())
+            })?;
             let mut objects = Objects::default();
             for command in &script.commands {
                 objects.apply(command, &mut Accountant::default());
@@ -328,14 +329,14 @@ impl Importer {
         let is_open = object.text("PUT") != "DISABLED" && object.text("MAXDEPTH") != "0";
         let note = match self.cluster.spreads(&object.name) {
             _ if !is_open => {
-                "not advertised, because PUT is disabled: set advertise = true when you enable the queue"
+                "the queue is not advertised, because PUT is disabled: set advertise = true when you enable the queue"
             }
             true => {
                 "messages are balanced across the queue instances that have consumers; without consumers, they wait at the sending broker"
             }
             false => {
-                "advertise: linked brokers with use_advertised can address the queue by name, but each sends to only one instance. \
-                 For load balancing, import with --member, and use DEFBIND(NOTFIXED) and no trigger on all instances"
+                "mapped to advertise: linked brokers with use_advertised can address the queue by name, but each sends to only one \
+                 instance. For load balancing, import with --member, and use DEFBIND(NOTFIXED) and no trigger on all instances"
             }
         };
         let named = ["CLUSTER", "CLUSNL"].map(|keyword| self.value(object, keyword, Fate::Changed, note));
@@ -352,13 +353,15 @@ impl Importer {
         let note = match object.kind {
             _ if !self.cluster.shares(object) => return,
             _ if is_closed => {
-                "other members don't define it, because PUT is disabled: import them again after enabling PUT"
+                "the queue is not defined on other members, because PUT is disabled: import them again after enabling PUT"
             }
-            "TOPIC" => "defined on each imported member; its topics are forwarded over the links",
+            "TOPIC" => {
+                "the topic object is defined on each imported member; its topics are forwarded over the links"
+            }
             "QREMOTE" if object.text("RNAME").is_empty() => {
-                "a transmission queue of this name on each other member, routed to one instance"
+                "mapped to a transmission queue of this name on each other member, routed to one instance"
             }
-            _ => "a [[remote]] on each other member, pointing to one instance",
+            _ => "mapped to a [[remote]] on each other member, pointing to one instance",
         };
         for keyword in ["CLUSTER", "CLUSNL"] {
             self.value(object, keyword, if is_closed { Fate::Missing } else { Fate::Changed }, note);
@@ -379,7 +382,7 @@ impl Importer {
                 continue;
             }
             let defined = if is_taken {
-                Err("its name is already in use on this broker".to_owned())
+                Err("its name is already in use by another object on this broker".to_owned())
             } else {
                 self.stream(name, root.to_owned())
             };
@@ -472,7 +475,8 @@ impl Importer {
             // This setting makes the remote queue fail over to another advertised instance (RES-L7).
             patch["mqi"]["cluster"] = [queue.text("CLUSTER"), queue.text("CLUSNL")].concat().trim().into();
         }
-        let settings: QueueSettings = settings_of(patch).map_err(|_| "it has invalid attributes")?;
+        let settings: QueueSettings =
+            settings_of(patch).map_err(|_| "its definition has invalid attributes")?;
         let defined = if is_spread || first.is_alias() {
             // The messages for an alias keep its name, so that its member resolves it.
             let waiting = QueueSettings { capacity: 0, transmission: !is_spread, ..settings };

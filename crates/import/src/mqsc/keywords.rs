@@ -61,8 +61,8 @@ pub(super) const CHANNEL: &[Known] = &[
         "a disconnected link reconnects after 1 to 30 seconds, with unlimited retries",
     ),
     (&["MAXMSGL"], &[], Fate::Needless, "the peer's max_message_size applies"),
-    (&["COMPHDR", "COMPMSG"], &["NONE"], Fate::Missing, "messages are forwarded unchanged"),
-    (&["CONVERT"], &["NO"], Fate::Missing, "messages are forwarded unchanged"),
+    (&["COMPHDR", "COMPMSG"], &["NONE"], Fate::Missing, "links do not compress or convert messages"),
+    (&["CONVERT"], &["NO"], Fate::Missing, "links do not compress or convert messages"),
     (&["USEDLQ"], &["YES"], Fate::Missing, "undeliverable messages become dead letters"),
     (
         &["MCAUSER", "PUTAUT"],

@@ -41,7 +41,7 @@ impl Importer {
                 self.out.table(Head::Broker).set(key, queue);
                 self.note(&attribute, Fate::Taken, key);
             } else {
-                self.note(&attribute, Fate::Missing, "not a local queue");
+                self.note(&attribute, Fate::Missing, "the name does not refer to a local queue");
             }
         }
         if let Some(size) = self.number(&mut object, "MAXMSGL", 1..=1_u64 << 30, "max_message_size") {
@@ -53,7 +53,7 @@ impl Importer {
                  queue manager's name";
             self.value(&mut object, "PARENT", Fate::Changed, note);
         } else {
-            let note = "no sender channel leads to it: if both queue managers are in one cluster, import them with --member";
+            let note = "no sender channel leads to the parent: if both queue managers are in one cluster, import them with --member";
             self.value(&mut object, "PARENT", Fate::Missing, note);
         }
         if self.directory.is_some() {
@@ -76,7 +76,7 @@ impl Importer {
         self.whole(
             object,
             Fate::Changed,
-            "a [[listener]] for AMQP 1.0: JMS applications must switch to Qpid JMS",
+            "mapped to a [[listener]] for AMQP 1.0: JMS applications must switch to Qpid JMS",
         );
     }
 

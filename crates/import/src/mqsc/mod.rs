@@ -36,7 +36,7 @@ const OTHERS: &[(&str, Fate, &str)] = &[
         Fate::Missing,
         "messages are not signed or encrypted: applications must do this themselves",
     ),
-    ("SET LOG", Fate::Needless, "the journal needs no archiving"),
+    ("SET LOG", Fate::Needless, "the broker frees journal segments automatically, without archiving"),
     ("SET", Fate::Missing, "not recognised by the importer"),
     ("SUSPEND", Fate::Missing, "not supported: stop the broker's links instead"),
     ("START", Fate::Needless, "links and listeners start with the broker"),

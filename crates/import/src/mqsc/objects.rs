@@ -200,7 +200,7 @@ impl Objects {
         let has = |keyword: &str| rest.iter().any(|it| attributes::long_form(&it.keyword) == keyword);
         let why = match (command.verb, earlier) {
             ("DEFINE", Some(line)) if !has("REPLACE") => {
-                Some(format!("without REPLACE, the definition on line {line} applies"))
+                Some(format!("REPLACE is not specified, so the definition on line {line} applies"))
             }
             // Every queue manager has the objects of IBM MQ itself.
             ("ALTER" | "DELETE", None) if *kind != "QMGR" && !name.starts_with("SYSTEM.") => {
@@ -263,7 +263,7 @@ impl Objects {
             self.objects.get(&(space, model.to_owned())).filter(|_| model != name && !model.is_empty());
         if let Some(like) = like {
             let (fate, why) = match found {
-                Some(_) => (Fate::Taken, "its settings are copied"),
+                Some(_) => (Fate::Taken, "the settings of the LIKE object are copied"),
                 None if model.starts_with("SYSTEM.") => (Fate::Needless, "IBM MQ defaults"),
                 None => (Fate::Missing, "the object is not defined in the script"),
             };

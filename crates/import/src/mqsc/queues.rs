@@ -83,7 +83,7 @@ impl Importer {
     fn queue(&mut self, object: &mut Object) -> Option<QueueSettings> {
         let is_closed = object.text("MAXDEPTH").parse() == Ok(0_u32);
         if is_closed {
-            self.value(object, "MAXDEPTH", Fate::Changed, "put = false, because capacity = 0 is unlimited");
+            self.value(object, "MAXDEPTH", Fate::Changed, "mapped to put = false: capacity = 0 is unlimited");
         }
         let backout = object.text("BOQNAME");
         if backout == object.name || self.queues.get(backout).is_some_and(|kind| *kind != "QLOCAL") {
@@ -124,7 +124,7 @@ impl Importer {
         if let Some(RemoteSettings { broker, xmitq, .. }) = self.settings(&mut object)
             && self.define(Head::BrokerAlias, &object, &BrokerAliasSettings { broker, xmitq }, &description)
         {
-            self.subject(&object, Fate::Taken, "[[broker_alias]], because RNAME is blank");
+            self.subject(&object, Fate::Taken, "mapped to a [[broker_alias]], because RNAME is blank");
         }
     }
 

@@ -245,10 +245,10 @@ impl Importer {
         if name.contains(['*', '?']) && (is_topic || below(name).is_none()) {
             return (
                 Fate::Changed,
-                "[[authority]] for the matching objects in this script, but not for objects created later",
+                "mapped to an [[authority]] for the matching objects in this script, but not for objects created later",
             );
         }
-        (Fate::Changed, "[[authority]]; create its users with 'postroad user create NAME --groups GROUP'")
+        (Fate::Changed, "mapped to [[authority]]; add users with 'postroad user create NAME --groups GROUP'")
     }
 
     /// The places of the entries for a profile.

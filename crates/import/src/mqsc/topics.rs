@@ -66,7 +66,7 @@ impl Importer {
             ["QMGR", "QMGR"] => (Some(Reach::Broker), Fate::Taken, "scope"),
             ["ALL", "ALL"] => (Some(Reach::All), Fate::Taken, "scope"),
             _ if scopes.contains(&"QMGR") => {
-                (Some(Reach::Broker), Fate::Changed, "scope, for both PUBSCOPE and SUBSCOPE")
+                (Some(Reach::Broker), Fate::Changed, "mapped to scope, for both PUBSCOPE and SUBSCOPE")
             }
             _ if scopes.contains(&"ALL") => (
                 None,
@@ -101,7 +101,7 @@ impl Importer {
                 self.subject(&list, Fate::Missing, &format!("{name} is not a stream: {why}"));
             }
         }
-        self.whole(list, Fate::Taken, "a [[stream]] for each name except IBM MQ's built-in ones");
+        self.whole(list, Fate::Taken, "mapped to a [[stream]] for each name except IBM MQ's built-in ones");
     }
 
     pub(super) fn stream(&mut self, name: &str, topic_string: String) -> Result<(), String> {

@@ -77,7 +77,7 @@ impl Importer {
         for mut object in objects {
             match object.kind {
                 "PROCESS" if used.contains(&object.name) => self.process(object),
-                "PROCESS" => self.whole(object, Fate::Needless, "not used by any queue with a trigger"),
+                "PROCESS" => self.whole(object, Fate::Needless, "no triggered queue uses this process"),
                 "QMGR" if !used.is_empty() => {
                     let interval = self.number(&mut object, "TRIGINT", 0..=NO_INTERVAL, "trigger.interval");
                     self.triggers.interval =
@@ -124,7 +124,7 @@ impl Importer {
         let (fate, note) = match &trigger {
             Some(Ok(trigger)) if trigger.trigger_type == TriggerType::Depth => (
                 Fate::Changed,
-                "trigger: a depth trigger stays enabled after firing, so the application need not re-enable it",
+                "mapped to trigger: a depth trigger stays enabled after firing, so the application need not re-enable it",
             ),
             Some(Ok(_)) => (Fate::Taken, "trigger"),
             Some(Err(why)) => (Fate::Missing, why.as_str()),
@@ -164,13 +164,13 @@ impl Importer {
         if self.queues.get(queue).map_or(queue.starts_with("SYSTEM."), |kind| *kind == "QLOCAL") {
             self.value(object, "INITQ", Fate::Taken, "trigger.initiation_queue");
         } else {
-            let note = "trigger.initiation_queue, but the script has no local queue with this name: define the queue";
+            let note = "mapped to trigger.initiation_queue, but the script has no local queue with this name: define the queue";
             self.value(object, "INITQ", Fate::Changed, note);
         }
         if self.triggers.processes.contains_key(&process) {
             self.value(object, "PROCESS", Fate::Taken, "trigger.process");
         } else {
-            let note = "trigger.process, but the script does not define the process: trigger messages contain only its name";
+            let note = "mapped to trigger.process, but the script does not define the process: trigger messages contain only its name";
             self.value(object, "PROCESS", Fate::Changed, note);
         }
         self.value(object, "TRIGTYPE", Fate::Taken, "trigger.type");

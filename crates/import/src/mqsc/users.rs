@@ -19,8 +19,8 @@ const PRIVILEGED: &str = "mqm";
 /// The file with the CAs of client certificates.
 pub(super) const CLIENT_CA: &str = "tls/client-ca.pem";
 /// The report's note on a certificate that a channel or a rule names.
-pub(super) const CERTIFICATE_USER: &str = "a [[user]] with certificate = true, if the listener uses TLS. The user is denied 'connect' \
-     if the rule checks more than the common name";
+pub(super) const CERTIFICATE_USER: &str = "mapped to a [[user]] with certificate = true, if the listener uses TLS. The user is denied \
+     'connect' if the rule checks more than the common name";
 
 /// A channel that accepts connections.
 #[derive(Debug, Default)]
@@ -116,7 +116,7 @@ impl Importer {
             peer,
         };
         let (fate, note) = match channel.mca_user.as_str() {
-            PRIVILEGED => (Fate::Changed, "grants no permissions: add administrators to the group 'admin'"),
+            PRIVILEGED => (Fate::Changed, "this user has no privileges here: add administrators to 'admin'"),
             name if !is_usable(name) => (Fate::Changed, "no [[user]] is created for this identity"),
             _ if is_for_clients => (
                 Fate::Changed,

@@ -198,7 +198,7 @@ ALTER QLOCAL(D) MAXDEPTH(5)
     let account: Vec<String> = imported.account.entries.iter().map(ToString::to_string).collect();
     for entry in [
         "line 2: QLOCAL(A) MAXDEPTH(1): not needed: replaced or deleted on line 5",
-        "line 3: QLOCAL(A) MAXDEPTH(2): not needed: without REPLACE, the definition on line 2 applies",
+        "line 3: QLOCAL(A) MAXDEPTH(2): not needed: REPLACE is not specified, so the definition on line 2 applies",
         "line 6: ALTER QLOCAL(B) MAXDEPTH(3): taken over: capacity",
         "line 9: ALTER QLOCAL(D) MAXDEPTH(5): no counterpart: the object is not defined in the script",
     ] {

@@ -156,7 +156,8 @@ fn repeated_entries_share_a_line_that_names_all_lines() {
     };
     assert_eq!(report(3).len(), report(30).len());
     assert!(
-        report(3).iter().any(|line| line.ends_with("events are not merged (and 2 more: line 3, 4)")),
+        report(3).iter().any(|line| line
+            .ends_with("the merge engine is not supported: events are not merged (and 2 more: line 3, 4)")),
         "{:#?}",
         report(3)
     );

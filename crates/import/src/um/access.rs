@@ -22,7 +22,7 @@ struct Kind {
     others: &'static [Known],
 }
 
-const ONLY_FULL: &str = "requires the 'manage' permission, which only fullControl grants";
+const ONLY_FULL: &str = "this operation requires the 'manage' permission, which only fullControl grants";
 const STORE_CONTROL: &[Right] = &[Right::Send, Right::Receive, Right::Browse, Right::Manage, Right::View];
 
 const CHANNEL: Kind = Kind {
@@ -166,8 +166,8 @@ impl Importer<'_> {
             let mut acl = self.acl(&permission_sets(entry), &CHANNEL);
             for above in name.match_indices('/').filter_map(|(at, _)| acls.get(&name[..at])) {
                 if acl.shield_from(above) {
-                    let note = "a deny entry blocks the permissions inherited from a parent channel, also for the users and groups in \
-                                this ACL: narrow the parent channel's entry, then remove the deny entry";
+                    let note = "a deny entry blocks the permissions inherited from a parent channel, including for the users and \
+                                groups in this ACL: restrict the parent channel's entry, then remove the deny entry";
                     self.reading.note(entry, Fate::Changed, note);
                 }
             }
@@ -220,20 +220,23 @@ impl Importer<'_> {
         let (fate, note) = match (grant.is_for_one_host, is_kept) {
             (true, false) => (
                 Fate::Missing,
-                "grants nothing, because an [[authority]] can't be limited to a host: see 'postroad authority create' and the \
-                 listener's allow_from",
+                "the entry grants nothing, because an [[authority]] can't be limited to a host: see 'postroad authority create' and \
+                 the listener's allow_from",
             ),
             (true, true) => (
                 Fate::Changed,
                 "permissions that this entry omits are denied for all hosts; other entries grant the remaining permissions",
             ),
-            (false, false) => {
-                (Fate::Changed, "[[authority]], except for permissions that a host-specific entry withholds")
+            (false, false) => (
+                Fate::Changed,
+                "mapped to an [[authority]], except for permissions that a host-specific entry withholds",
+            ),
+            (false, true) if who == ANYONE => {
+                (Fate::Changed, "mapped to an [[authority]] for all authenticated users")
             }
-            (false, true) if who == ANYONE => (Fate::Changed, "[[authority]] for all authenticated users"),
             (false, true) => (
                 Fate::Changed,
-                "[[authority]]; create its users with 'postroad user create NAME --groups GROUP'",
+                "mapped to [[authority]]; add users with 'postroad user create NAME --groups GROUP'",
             ),
         };
         if grant.is_for_one_host || grant.rights.contains(&Right::Manage) {

@@ -47,13 +47,13 @@ impl Importer<'_> {
                 continue;
             };
             self.reading.container(group);
-            self.reading.whole(entry, Fate::Taken, "the 'groups' setting of [[user]]");
+            self.reading.whole(entry, Fate::Taken, "mapped to the 'groups' setting of [[user]]");
             let (mut subjects, mut groups) = (Vec::new(), Vec::new());
             for entry in children(group) {
                 if tag(entry) == "SecurityGroupReferenceEntry"
                     && let Some(inner) = self.reading.text(entry, "groupname")
                 {
-                    self.reading.whole(entry, Fate::Taken, "the 'groups' setting of [[user]]");
+                    self.reading.whole(entry, Fate::Taken, "mapped to the 'groups' setting of [[user]]");
                     groups.push(inner);
                 } else if tag(entry) == "SecurityGroupSubjectEntry"
                     && let Some(subject) = self.subject(entry)
@@ -65,7 +65,7 @@ impl Importer<'_> {
                         }
                         (user, "*") if user != "*" => (
                             Fate::Changed,
-                            "a [[user]] with its groups: store a new password in its password_file",
+                            "mapped to a [[user]] with its groups: store a new password in its password_file",
                         ),
                         _ => (
                             Fate::Missing,

@@ -73,7 +73,11 @@ impl Importer<'_> {
         let host = reading.text(element, "adapter").unwrap_or_default();
         let host = if host.contains(':') && !host.starts_with('[') { format!("[{host}]") } else { host };
         let Some(port) = reading.number(element, "port", 1..=u16::MAX).filter(|_| is_host(&host)) else {
-            return reading.whole(element, Fate::Missing, "an adapter and a port are required");
+            return reading.whole(
+                element,
+                Fate::Missing,
+                "the interface needs an adapter address and a port",
+            );
         };
         if !ports.insert(port) {
             return reading.whole(element, Fate::Missing, "the port is used by another listener");
@@ -89,8 +93,7 @@ impl Importer<'_> {
             self.client_certificates(config);
         }
         let reading = &mut self.reading;
-        let note =
-            "a [[listener]] for AMQP 1.0: JMS applications must switch to Qpid JMS and log in as a [[user]]";
+        let note = "mapped to a [[listener]] for AMQP 1.0: JMS applications must switch to Qpid JMS and log in as a [[user]]";
         let note = if tls { format!("{note}; {CERTIFICATE}") } else { note.to_owned() };
         reading.note(element, Fate::Changed, &note);
         for name in ["name", "adapter", "port", "autostart", "allowclientconnections"] {

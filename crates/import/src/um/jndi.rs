@@ -39,8 +39,10 @@ impl Importer<'_> {
             match binding(kind, address).filter(|_| !name.is_empty()) {
                 Some(binding) => {
                     let note = match binding.kind {
-                        "connectionfactory" => "a Qpid JMS connection factory (URL only) in the --jndi file",
-                        _ => "a JNDI name in the --jndi file",
+                        "connectionfactory" => {
+                            "mapped to a Qpid JMS connection factory (URL only) in the --jndi file"
+                        }
+                        _ => "mapped to a JNDI name in the --jndi file",
                     };
                     self.reading.whole(event, Fate::Changed, note);
                     self.bindings.insert(name.to_owned(), binding);

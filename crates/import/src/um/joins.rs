@@ -86,9 +86,9 @@ impl Importer<'_> {
         written: &mut BTreeMap<String, JoinSettings>,
     ) -> Result<&'static str, String> {
         let note = match join.enabled {
-            true => "[[join]]: verify it against the realm",
+            true => "mapped to a [[join]]: verify its settings against the realm",
             false => {
-                "a disabled [[join]], because the importer did not recognise all its settings: review it, then set enabled = true"
+                "mapped to a disabled [[join]], because the importer did not recognise all its settings: review it, then set enabled = true"
             }
         };
         let name = format!("{}->{}", join.source, join.destination.trim_start_matches("channel://"));

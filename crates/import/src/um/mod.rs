@@ -251,7 +251,7 @@ impl Importer<'_> {
             return reading.whole(
                 element,
                 Fate::Missing,
-                "another durable on this channel has the same name",
+                "another durable subscription on this channel has the same name",
             );
         }
         let is_shared = reading.flag(element, "shared") == Some(true);
@@ -269,7 +269,7 @@ impl Importer<'_> {
             reading.attribute(element, "outstandingEvents", Fate::Missing, note);
         }
         if reading.flag(element, "persistent") == Some(false) {
-            reading.attribute(element, "persistent", Fate::Changed, "it is imported as persistent");
+            reading.attribute(element, "persistent", Fate::Changed, "the durable is imported as persistent");
         }
         let note = "[[channel.named_object]]";
         reading.known(element, &[(&["EID", "outstandingEvents", "clusterWide"], Fate::Needless, "")]);
@@ -333,8 +333,11 @@ impl Importer<'_> {
         };
         reading.attribute(element, "clusterWide", fate, note);
         let merge = reading.flag(element, "mergeEngine") == Some(true);
-        let (fate, note) =
-            if merge { (Fate::Missing, "events are not merged") } else { (Fate::Needless, "") };
+        let (fate, note) = if merge {
+            (Fate::Missing, "the merge engine is not supported: events are not merged")
+        } else {
+            (Fate::Needless, "")
+        };
         reading.attribute(element, "mergeEngine", fate, note);
         let known = |text: &str| match text {
             "PERSISTENT_TYPE" => Some(StoreType::Persistent),

@@ -114,7 +114,7 @@ impl DirectWriter {
             match open_direct(path)? {
                 // Another file took its place, and is not ours to write to.
                 Some(_) if !is_at(file, path)? => {
-                    return Err(io::Error::other("the file was replaced"));
+                    return Err(io::Error::other("the journal file was replaced while it was open"));
                 }
                 Some(file) => *open = Some(Open { path: path.to_owned(), file, tail: None }),
                 None => *unsupported = true,

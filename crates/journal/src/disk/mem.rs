@@ -283,7 +283,7 @@ impl Content {
     fn write(&mut self, offset: usize, data: &[u8]) -> io::Result<()> {
         let end = offset.checked_add(data.len()).filter(|end| *end <= self.bytes.len());
         let Some(before) = end.and_then(|end| self.bytes.get(offset..end)) else {
-            return Err(io::Error::other("a journal never writes beyond the end of a file"));
+            return Err(io::Error::other("write beyond the end of a journal file"));
         };
         let before = before.to_vec();
         overwrite(&mut self.bytes, offset, data);
@@ -469,7 +469,7 @@ impl DiskFile for MemFile {
 }
 
 fn dead() -> io::Error {
-    io::Error::other("fault injected into the memory disk")
+    io::Error::other("simulated fault in the in-memory disk")
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

@@ -19,7 +19,7 @@ fn after_a_failed_sync_nothing_is_promised() {
     );
     assert_eq!(
         error.to_string(),
-        "cannot sync journal file memory/00000001.seg: fault injected into the memory disk"
+        "cannot sync journal file memory/00000001.seg: simulated fault in the in-memory disk"
     );
     assert!(matches!(opened.writer.sync(), Err(Error::PreviousIo)));
     assert!(matches!(opened.writer.write(&[]), Err(Error::PreviousIo)));

@@ -20,7 +20,7 @@ pub struct AliasSettings {
     pub kind: DestinationKind,
     /// Whether messages may be sent to this name.
     pub put: bool,
-    /// Whether messages may be consumed from this name.
+    /// Whether messages may be consumed through this name.
     pub get: bool,
     /// Queue from which consumers of this alias receive. Not set: the target.
     // Cluster members of level 1 refuse a definition with this member.
@@ -31,7 +31,7 @@ pub struct AliasSettings {
     pub default_priority: Option<u8>,
     /// Default persistence of messages sent to this name.
     pub default_persistent: Option<bool>,
-    /// Attributes that apply to MQI applications.
+    /// Attributes that apply only to MQI applications.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub mqi: Option<Box<MqiSettings>>,
 }
@@ -91,7 +91,7 @@ pub struct RemoteSettings {
     pub xmitq: String,
     /// Whether the name is valid only as a reply-to address. Local clients can't send to it.
     pub reply_only: bool,
-    /// Attributes that apply to MQI applications.
+    /// Attributes that apply only to MQI applications.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub mqi: Option<Box<MqiSettings>>,
 }

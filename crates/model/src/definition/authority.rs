@@ -85,7 +85,7 @@ impl Settings for AuthoritySettings {
             Fault::new("who", "is not a user or group", "use \"user:NAME\", \"group:NAME\" or \"anyone\"")
         });
         let both = (!self.topic.is_empty() && !self.queue.is_empty()).then(|| {
-            Fault::new("queue", "can't be combined with a topic", "create a separate entry for each")
+            Fault::new("queue", "can't be combined with a topic", "create one entry for each destination")
         });
         // Only whole levels at the end can be left open.
         let pattern = self.queue.strip_suffix('>').unwrap_or(&self.queue);

@@ -193,7 +193,7 @@ pub struct BridgeSettings {
     /// MQTT 3.1.1: connect as a bridge, so that the server does not echo messages and preserves the retain flag. If refused, the
     /// bridge connects as a regular client.
     pub bridge_mode: bool,
-    /// MQTT 3.1.1: client id of the server's reverse bridge, such as postroad:SERVER:BRIDGE. Its messages are not sent back.
+    /// MQTT 3.1.1: client id of the server's bridge to this broker, such as postroad:SERVER:BRIDGE. Its messages are not echoed back.
     pub peer_client_id: String,
     /// Maximum number of unacknowledged messages per rule.
     #[schemars(range(min = 1, max = 10_000))]
@@ -395,7 +395,7 @@ impl BridgeSettings {
             _ => (mqtt, amqp, "use 'topics' for MQTT"),
         };
         match own {
-            _ if other > 0 => Some(Fault::new("", "has rules of another protocol", advice)),
+            _ if other > 0 => Some(Fault::new("", "has rules for a different protocol", advice)),
             0 => Some(Fault::new("", "has no rules", advice)),
             1..=MAX_RULES => None,
             _ => {

@@ -226,7 +226,7 @@ pub struct LinkSettings {
     pub cost: u16,
     /// Whether longer routes have a lower priority.
     pub hop_priority: bool,
-    /// Hop limit: forward only messages that have passed through fewer brokers. -1: no limit.
+    /// Hop limit: forward only messages that have crossed fewer brokers than this. -1: no limit.
     #[schemars(range(min = -1))]
     pub message_ttl: i16,
     /// Maximum length, in hops, of routes that use this link. -1: no limit.

@@ -77,7 +77,7 @@ pub struct TopicSettings {
     // Cluster members of level 1 refuse a definition with this member.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub subscriptions: Option<Subscriptions>,
-    /// Attributes that apply to MQI applications.
+    /// Attributes that apply only to MQI applications.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub mqi: Option<Box<MqiSettings>>,
 }

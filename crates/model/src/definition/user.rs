@@ -34,8 +34,9 @@ impl Settings for UserSettings {
     const NOUN: Noun = Noun::User;
 
     fn conflicts(&self) -> Vec<Fault> {
-        let password = (!self.password.starts_with(Self::KEPT))
-            .then(|| Fault::new("password", "is not stored as a hash", "set it with 'postroad user'"));
+        let password = (!self.password.starts_with(Self::KEPT)).then(|| {
+            Fault::new("password", "is not stored as a hash", "set the password with 'postroad user'")
+        });
         let named = self.brokers.iter().filter(|broker| *broker != Self::ANY_BROKER);
         let broker = named.into_iter().find_map(|broker| bad_name("brokers", check_broker_name(broker)));
         let group = self.groups.iter().find_map(|group| bad_name("groups", check_object_name(group)));

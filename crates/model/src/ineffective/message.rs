@@ -9,7 +9,8 @@ use crate::properties::{
 use postroad_amqp_codec::message::{ValueRef, map_entries};
 
 const SEGMENTS: &str = "segmentation is not supported: send the whole message, or a group with JMSXGroupID";
-const CONTEXT: &str = "messages have no MQMD: the consumer must read this property by its full name";
+const CONTEXT: &str =
+    "messages have no MQMD: the consumer must read this value as an ordinary property, by its full name";
 const ROUTING: &str = "prefix the address with queue:// or topic://";
 
 /// Properties that have no effect with any value.

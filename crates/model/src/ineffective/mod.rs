@@ -16,7 +16,7 @@ pub const VIRTUAL_HOSTS: &str =
 /// The advice for a consumer that wants none of its own messages from a queue or a shared subscription.
 pub const NO_LOCAL: Advice = (
     "no-local",
-    "applies only to unshared topic subscriptions: set a property on the messages, and use a selector",
+    "this option applies only to unshared topic subscriptions: set a property on the messages, and use a selector",
 );
 const CONVERT: &str = "message bodies are not converted: encode the body in the application and send bytes";
 

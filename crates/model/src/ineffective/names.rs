@@ -52,7 +52,8 @@ pub fn of_target(text: &str, kind: Option<Kind>) -> Option<Advice> {
     of_source(text, kind).or_else(|| {
         let is_exclusive =
             options(text)?.any(|(key, value)| key == "exclusive" && value.eq_ignore_ascii_case("true"));
-        is_exclusive.then_some(("exclusive", "set it on the consumers, or set exclusive on the queue"))
+        is_exclusive
+            .then_some(("exclusive", "set this option on the consumers, or set exclusive on the queue"))
     })
 }
 
@@ -66,8 +67,9 @@ pub const UNSEEN: [&str; 2] = ["JMSXDeliveryCount", "JMSXProducerTXID"];
 /// An identifier to which another broker gives a value, and which names an ordinary property here.
 #[must_use]
 pub fn of_identifier(name: &str) -> Option<Advice> {
-    const OWN: &str = "not available in selectors: have the sender set a property instead";
-    const ABSENT: &str = "present only if the sender sets it; use JMSTimestamp for the send time";
+    const OWN: &str = "this field is not available in selectors: have the sender set a property instead";
+    const ABSENT: &str =
+        "this property is present only if the sender sets it; use JMSTimestamp for the send time";
     const DEAD: &str = "to select dead letters by their header, use the postroad_dl_... properties";
     const IDENTIFIERS: [Advice; 12] = [
         ("AMQSize", OWN),
@@ -79,7 +81,7 @@ pub fn of_identifier(name: &str) -> Option<Advice> {
         ("AMQAddress", OWN),
         ("JMSXProducerTXID", OWN),
         ("JMSXRcvTimestamp", OWN),
-        ("JMSXDeliveryCount", "not available in selectors: set max_delivery_attempts on the queue"),
+        ("JMSXDeliveryCount", "selectors can't use this field: set max_delivery_attempts on the queue"),
         ("_AMQ_ORIG_ADDRESS", DEAD),
         ("_AMQ_ORIG_QUEUE", DEAD),
     ];

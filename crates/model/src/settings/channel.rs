@@ -19,7 +19,7 @@ pub enum Retention {
     Interest,
 }
 
-/// The events that a channel accepts from peer brokers by interest.
+/// Which events a channel accepts from peer brokers through interest-based forwarding.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum InterestFilter {
@@ -107,7 +107,7 @@ pub struct ChannelSettings {
     pub can_receive: bool,
     /// Filter for events from peer brokers, if can_receive is set.
     pub interest_filter: InterestFilter,
-    /// Whether events received by interest are relayed to other peer brokers.
+    /// Whether events received through interest-based forwarding are relayed to other peers.
     pub relay: bool,
     /// Maximum number of links that a relayed event may cross.
     #[schemars(range(min = 1))]

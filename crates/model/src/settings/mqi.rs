@@ -42,10 +42,10 @@ pub struct MqiSettings {
     /// Trigger type used when TRIGGER or MQSET enables triggering (TRIGTYPE).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub trigger_type: Option<TriggerType>,
-    /// Cluster name (CLUSTER). If set, a remote queue resolves to a reachable broker that advertises the queue.
+    /// IBM MQ cluster name (CLUSTER). If set, a remote queue resolves to a reachable broker that advertises the queue.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cluster: Option<String>,
-    /// For topic objects: whether linked brokers with this setting share retained publications (NS-9).
+    /// For topic objects: whether retained publications are shared with linked brokers that also set this.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub share_retained: Option<bool>,
 }

@@ -163,12 +163,12 @@ pub struct NamedObjectSettings {
     pub on_definition_change: OnDefinitionChange,
     /// Whether delivery is enabled. If false, events accumulate.
     pub enabled: bool,
-    /// Event that starts a subscription's expiry timeout. Set only by clients.
+    /// Condition that starts a subscription's expiry timeout. Set only by clients.
     pub expiry_policy: ExpiryPolicy,
-    /// Time after the expiry_policy event until the subscription is deleted. Set only by clients.
+    /// Time from the expiry_policy condition until the subscription is deleted. Set only by clients.
     #[schemars(extend("x-unit" = "s"))]
     pub expiry_timeout: u32,
-    /// Queue that receives messages that expire in its backlog. Not set: they are dropped.
+    /// Queue that receives messages that expire in the backlog. Not set: they are dropped.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("x-is" = "queue", "x-blank" = true))]
     pub expiry_queue: Option<String>,

@@ -112,7 +112,7 @@ pub struct QueueSettings {
     /// Trigger settings, for starting a consumer through a trigger monitor. Not set: no triggering.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub trigger: Option<Box<TriggerSettings>>,
-    /// Attributes that apply to MQI applications.
+    /// Attributes that apply only to MQI applications.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub mqi: Option<Box<MqiSettings>>,
     /// Redelivery and dead letters.

@@ -167,7 +167,7 @@ async fn escape(client: &Client, request: &Request) -> Result<Vec<Response>> {
     let script = postroad_mqsc::script(&String::from_utf8_lossy(field::trimmed(text)))
         .map_err(|it| syntax(it.to_string()))?;
     let [(_, command)] = <[_; 1]>::try_from(script)
-        .map_err(|_| syntax("the text must contain exactly one command".to_owned()))?;
+        .map_err(|_| syntax("the escape text must contain exactly one MQSC command".to_owned()))?;
     let reply = execute(client, &command?).await?;
     let text =
         reply.warnings.iter().fold(reply.to_string(), |text, warning| text + "warning: " + warning + "\n");
@@ -227,8 +227,9 @@ fn translate(request: &Request) -> Result<Command> {
             }
             Parameter::Filter(operator, value) if command.filter.is_none() => {
                 let operator = OPERATORS.iter().find(|it| it.0 == *operator);
-                let &(_, operator) = operator
-                    .ok_or_else(|| fail(pcf::MQRCCF_CFSF_OPERATOR_ERROR, "the operator is not supported"))?;
+                let &(_, operator) = operator.ok_or_else(|| {
+                    fail(pcf::MQRCCF_CFSF_OPERATOR_ERROR, "the filter operator is not supported")
+                })?;
                 let (word, value) = setting(kind, *id, value)?;
                 let keyword = names::by_id(*id).map_or("", |name| name.keyword).to_owned();
                 command.filter = Some(Filter { keyword, operator, value: value.unwrap_or(word) });

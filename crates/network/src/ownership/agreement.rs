@@ -138,7 +138,7 @@ impl Agreement {
 
     /// Takes over the statements of the others, and updates the facts about local consumers in the own one.
     pub(super) fn observe(&mut self, review: &mut Review, now: u64) {
-        debug_assert!(self.pending.is_none(), "a review begins before the last one has finished");
+        debug_assert!(self.pending.is_none(), "an ownership review must finish before the next begins");
         self.others.retain(|broker, peer| {
             peer.statement = peer.statement.while_unreachable();
             let matters = !(peer.statement.owns | peer.statement.in_doubt).is_empty()
@@ -232,7 +232,7 @@ impl Agreement {
         now: u64,
         out: &mut Vec<Action>,
     ) -> Outcome {
-        debug_assert!(self.pending.is_some(), "no review waits for messages to go home");
+        debug_assert!(self.pending.is_some(), "an ownership review must be pending");
         let Some(pending) = self.pending.take() else { return Outcome::default() };
         let PendingReview { review, wanted } = *pending;
         let own_moves = is_complete.then_some(moves);
@@ -615,18 +615,18 @@ impl Agreement {
 
     /// Asserts what holds after each review, whatever the other brokers state.
     fn assert_invariants(&self, own: BrokerId) {
-        debug_assert!((self.own.claimed() & self.owned_by_any()).is_empty(), "a claimed key has an owner");
+        debug_assert!((self.own.claimed() & self.owned_by_any()).is_empty(), "a claimed key must be unowned");
         let held = self.own.owns | self.own.claimed();
         match self.best_ranked(own) {
             Some(best) if best == own => {
                 debug_assert!(
                     (held - KeySet::of(WHOLE_QUEUE)).is_empty(),
-                    "an exclusive queue has no groups"
+                    "an exclusive queue must not own message groups"
                 );
             }
-            Some(_) => debug_assert!(held.is_empty(), "only the broker with the first consumer holds keys"),
+            Some(_) => debug_assert!(held.is_empty(), "only the broker with the first consumer may own keys"),
             None => {
-                debug_assert!(!held.has(WHOLE_QUEUE), "a queue without an exclusive consumer has no owner");
+                debug_assert!(!held.has(WHOLE_QUEUE), "a non-exclusive queue must not have an owner");
             }
         }
     }

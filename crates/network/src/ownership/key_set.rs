@@ -27,7 +27,8 @@ impl KeySet {
     /// The set of all buckets of groups.
     #[must_use]
     pub fn groups() -> Self {
-        const _: () = assert!(WHOLE_QUEUE.is_multiple_of(64), "the buckets fill whole words");
+        const _: () =
+            assert!(WHOLE_QUEUE.is_multiple_of(64), "the number of buckets must be a multiple of 64");
         Self(std::array::from_fn(|at| if at < usize::from(WHOLE_QUEUE / 64) { u64::MAX } else { 0 }))
     }
 

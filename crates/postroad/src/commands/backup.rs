@@ -145,7 +145,7 @@ impl Manifest {
             return Some(file);
         }
         print::note(&format!(
-            "warning: {} is damaged, and so are the older backups that share it. Copying it again for this backup",
+            "warning: {} is damaged, and so are the older backups that share this file. Copying it again for this backup",
             file.display()
         ));
         None

@@ -114,9 +114,8 @@ impl Signing {
         check_object_name(user).map_err(|refusal| Failure::usage(refusal.message))?;
         let [file, key] = ["pem", "key"].map(|ending| file_of(user, ending));
         if let Some(there) = [&file, &key].into_iter().find(|file| file.exists()) {
-            return Err(
-                Failure::failed(format!("{} exists", there.display())).with_advice("move or rename it first")
-            );
+            return Err(Failure::failed(format!("{} exists", there.display()))
+                .with_advice("move or rename the existing file first"));
         }
         // Not ca.pem: the authorities of neighbours are appended there, and they must not make users here.
         let ca = self.dir.join("client-ca.pem");
@@ -145,7 +144,7 @@ impl Signing {
         let expires = Duration::from_millis(Facts::of_file(&file).map_err(failed)?.expires);
         let Some(left) = expires.checked_sub(std::time::UNIX_EPOCH.elapsed().map_err(failed)?) else {
             return Err(Failure::failed(format!("the CA in {} has expired", file.display()))
-                .with_advice("create a new one in an empty directory with 'postroad init'"));
+                .with_advice("create a new CA in an empty directory with 'postroad init'"));
         };
         Ok((authority, left.min(Duration::from_hours(24 * self.days.unwrap_or(usual_days)))))
     }

@@ -235,7 +235,7 @@ fn print_reload(reload: &Reload, is_plan: bool) -> Outcome {
         reload;
     let (would, is, was) = if is_plan { ("would be ", "would be", "is") } else { ("", "is", "was") };
     for (things, what) in
-        [(created, "created"), (deleted, "deleted"), (kept, "kept: it is no longer in the file")]
+        [(created, "created"), (deleted, "deleted"), (kept, "kept, although it is no longer in the file")]
     {
         for Thing { noun, name } in things {
             print::line(&format!("{}: {would}{what}", thing(*noun, name)))?;

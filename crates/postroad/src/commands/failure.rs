@@ -8,9 +8,9 @@ pub(crate) type Outcome<T = ()> = Result<T, Failure>;
 
 /// The advice for a reason of [`postroad_tls::reason`].
 pub(crate) fn tls_advice(reason: &str) -> &'static str {
-    if reason.contains("speaks no TLS") {
+    if reason.contains("does not use TLS") {
         "use http:// or amqp:// for an unencrypted connection, or specify the broker's TLS port"
-    } else if reason.contains("our certificate") {
+    } else if reason.contains("the local certificate") {
         "get another client certificate from the broker's administrator, and specify it with --tls-cert and --tls-key"
     } else if reason.contains("has expired") || reason.contains("is revoked") {
         "the broker needs a new certificate: see 'postroad certificate renew'"

@@ -232,7 +232,7 @@ fn create(
                 let name = read::<Remarks>(&there.body)?.name;
                 api.delete(&Path::of("joins").name(&name)).map_err(|_| {
                     Failure::failed(format!("only one of the two joins was created: '{}'", cell(&name)))
-                        .with_advice("delete it, or create the other one")
+                        .with_advice("delete that join, or create the reverse join")
                 })?;
             }
             Err(failure)

@@ -72,7 +72,7 @@ impl ListArgs {
                 "the column '{name}' can't be combined with '{other}' [BAD_VALUE]"
             ))
             .with_advice(
-                "its table has the columns name, backlog, oldest, in_s, out_s, consumers and reason",
+                "the table of rates has the columns name, backlog, oldest, in_s, out_s, consumers and reason",
             ));
         }
         self.repeat(api, || kind.list(api, &self.name))

@@ -46,7 +46,7 @@ pub(crate) fn file_says(resource: &Remarks, changed: &Members) {
 pub(crate) fn file_still_defines(deleted: &Remarks) {
     if let Some(line) = deleted.line {
         eprintln!(
-            "note: the configuration file still defines it (line {line}); it remains deleted until that definition changes"
+            "note: the configuration file still defines this object (line {line}); it remains deleted until that definition changes"
         );
     }
 }

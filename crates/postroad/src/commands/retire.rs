@@ -81,8 +81,10 @@ impl Retire {
         let all = shown.iter().map(count).sum::<Outcome<u64>>()?;
         if self.discard.is_some_and(|most| most < all) {
             show(api, shown)?;
-            return Err(Failure::failed(format!("nothing was done, because {all} messages are waiting"))
-                .with_advice(format!("use --discard {all} to discard them")));
+            return Err(Failure::failed(format!(
+                "the broker was not retired, because {all} messages are waiting"
+            ))
+            .with_advice(format!("use --discard {all} to discard them")));
         }
         // This broker comes last: it tells all others, and they make dead letters of what is left.
         let mut done = Vec::new();

@@ -213,7 +213,7 @@ impl Survey {
             match list {
                 Ok(list) => brokers.extend(list.brokers.into_iter().filter(|broker| broker.name != own)),
                 Err(failure) => self.missed.push(Missed {
-                    broker: format!("brokers behind {}", hub.name),
+                    broker: format!("brokers reached through {}", hub.name),
                     reason: failure.what().to_owned(),
                 }),
             }

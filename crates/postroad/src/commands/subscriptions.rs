@@ -155,7 +155,8 @@ impl Choice {
             return Ok(());
         };
         let what = format!("subscription '{}' has {} waiting messages", cell(&view.name), view.backlog);
-        Err(Failure::failed(what).with_advice(format!("confirm with --owner '{}'", cell(&view.owner))))
+        Err(Failure::failed(what)
+            .with_advice(format!("confirm the deletion with --owner '{}'", cell(&view.owner))))
     }
 
     /// The path of its state, unless it is a definition. The broker reports a name that nothing has.

@@ -98,7 +98,8 @@ impl Issuer {
     pub(super) fn account(&self, claims: &Value) -> Result<Account, Denied> {
         let OauthSettings { user_claim, groups_claim, admin_groups, .. } = &self.loaded.settings;
         let name = claim(claims, user_claim).and_then(Value::as_str);
-        let name = name.ok_or(Denied::Refused("the token is missing the claim that names its user"))?;
+        let name =
+            name.ok_or(Denied::Refused("the token is missing the claim that contains the user name"))?;
         let groups = match claim(claims, groups_claim) {
             Some(Value::Array(groups)) => {
                 groups.iter().filter_map(Value::as_str).map(str::to_owned).collect()
@@ -111,7 +112,9 @@ impl Issuer {
             _ if claims["_claim_names"].get(groups_claim).is_some()
                 || (groups_claim == "groups" && claims.get("hasgroups").is_some()) =>
             {
-                return Err(Denied::Refused("the token refers to an external source for its groups"));
+                return Err(Denied::Refused(
+                    "the token refers to an external source for its groups, which is not supported",
+                ));
             }
             _ => Vec::new(),
         };

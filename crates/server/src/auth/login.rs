@@ -427,7 +427,7 @@ impl Logins {
                     proof,
                 });
             }
-            Some(_) => "the user lacks the setting 'certificate'",
+            Some(_) => "certificate login is not enabled for the user: set 'certificate'",
             None => "unknown user",
         };
         let Via { protocol, peer } = via;

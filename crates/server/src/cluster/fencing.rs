@@ -139,7 +139,7 @@ impl Fence {
                         return tracing::error!(
                             address,
                             generation.number,
-                            "a former member also claims to have taken over"
+                            "a former cluster member also reports that it has taken over the broker"
                         );
                     }
                     Ok(Generation { number, .. })
@@ -148,12 +148,12 @@ impl Fence {
                         tracing::warn!(
                             address,
                             number,
-                            "a former member is running a different generation: stop it if this persists"
+                            "a former cluster member is running a different generation of this broker: stop it if this persists"
                         );
                     }
                     Ok(_) => {}
                     Err(error) => {
-                        tracing::debug!(address, error, "failed to query a former member's generation");
+                        tracing::debug!(address, error, "failed to check a former member for a takeover");
                     }
                 }
             }

@@ -329,7 +329,7 @@ impl LeaderTasks {
             let why = match asked {
                 Some(_) => "requested by an operator",
                 None if engine.group().is_some_and(Group::is_switching) => {
-                    "switching to the target member's site"
+                    "a site switch to the target member's site is in progress"
                 }
                 None if engine.is_full() => "the disk is full",
                 None if engine.group().is_some_and(Group::is_slow) => "disk writes are too slow",

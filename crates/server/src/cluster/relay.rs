@@ -156,7 +156,7 @@ impl Relay {
                 match connected {
                     Ok((stream, _)) => return Some((leader, stream)),
                     Err(error) => {
-                        tracing::debug!(%peer, leader, error, "can't forward a client to the leader yet");
+                        tracing::debug!(%peer, leader, error, "can't forward a client connection to the leader yet");
                     }
                 }
                 tokio::time::sleep(REST).await;

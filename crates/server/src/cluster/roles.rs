@@ -169,7 +169,7 @@ impl Node<'_> {
             let compatibility = settings.broker.compatibility;
             let mut settings = settings.proposed_by(&self.config)?;
             if let Err(error) = transport.check_compatibility(&self.config) {
-                tracing::warn!(%error, "the cluster keeps its compatibility setting");
+                tracing::warn!(%error, "compatibility was not changed: the cluster keeps its current setting");
                 settings.broker.compatibility = compatibility;
             }
             settings.mode = self.config.security.mode;

@@ -161,7 +161,7 @@ impl MemberGate {
                 }
                 // An upgrade alone changes nothing. The members' file is the one with which later ones are compared.
                 if let Err(why) = self.note_applied(transport.info().file.clone(), &Reload::default()).await {
-                    tracing::debug!(why, "failed to record the members' configuration: retrying later");
+                    tracing::debug!(why, "failed to record the applied configuration file: retrying later");
                 }
             }
             tokio::time::sleep(INTERVAL).await;

@@ -254,7 +254,7 @@ pub(super) async fn stop_others(transport: &Transport) {
     members.remove(&transport.me());
     let told = members.iter().map(async |(member, address)| {
         if let Err(outcome) = call_member(transport, *member, address, &step).await {
-            tracing::debug!(member, address, outcome, "sent a stop request to a member");
+            tracing::debug!(member, address, outcome, "no response from a member that was asked to stop");
         }
     });
     futures_util::future::join_all(told).await;

@@ -22,7 +22,7 @@ use serde_json::Value;
 #[derive(Debug, Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct Discard {
-    /// Confirms that the pending messages of removed bridge rules may be deleted.
+    /// Confirms that messages still pending for the bridge's removed rules may be deleted.
     discard: bool,
 }
 

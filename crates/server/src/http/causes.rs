@@ -30,13 +30,13 @@ pub(super) struct CauseParams {
 #[derive(Debug, Serialize, JsonSchema)]
 pub(super) struct Cause {
     letters: usize,
-    /// Stable, machine-readable code.
+    /// Stable reason code that these dead letters share.
     reason: String,
     /// Original destination of the messages.
     dest: String,
     /// The error text shared by these messages.
     text: String,
-    /// The selector that matches exactly the dead letters with this cause.
+    /// Selector that matches exactly the dead letters in this group.
     filter: String,
     /// Time of the first dead letter with this cause, in milliseconds since 1970.
     first: u64,

@@ -18,7 +18,7 @@ use serde_json::{Value, json};
 #[derive(Debug, Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct DiffParams {
-    /// Compares with the file as last loaded instead of the file on disk, so that only run-time changes are listed.
+    /// Compares the broker with the configuration file as last loaded, not as it is on disk, so that only run-time changes are listed.
     last_read: bool,
 }
 

@@ -28,7 +28,7 @@ pub(super) struct BrowseParams {
     from: Option<EventId>,
     to: Option<EventId>,
     filter: Option<String>,
-    /// Only messages whose body contains this text (case-sensitive). Not supported for named objects.
+    /// Selects only messages whose body contains this text (case-sensitive). Not supported for named objects.
     pub(super) contains: Option<String>,
     max: Option<usize>,
     after: Option<String>,

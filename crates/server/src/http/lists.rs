@@ -25,9 +25,9 @@ pub(super) struct ListParams {
     /// The field to sort by; a leading `-` sorts in descending order.
     sort: Option<String>,
     limit: Option<usize>,
-    /// The number of items to skip.
+    /// Number of list items to skip, for paging.
     after: Option<usize>,
-    /// Lists only items that relate to this queue or channel.
+    /// Lists only items that refer to this queue or channel.
     pub(super) store: Option<String>,
 }
 

@@ -152,7 +152,7 @@ pub(super) async fn rotate_secret(app: App, _: NoParams) -> ApiResult<Json<Value
     if let Some(silent) = gate.ask(FromMember::List).await?.iter().find(|view| !view.reached) {
         let member = silent.member;
         return Err(conflict(&format!(
-            "member {member} does not respond, and would be locked out: start or remove it"
+            "member {member} does not respond, and would not receive the new secret: start or remove it"
         )));
     }
     for step in [Amendment::AddSecret, Amendment::DropOldSecrets] {
@@ -245,7 +245,7 @@ async fn packets(State(gate): State<MemberGate>, request: Request) -> Response {
     if let Some(info) = info.as_ref().filter(|info| fencing::is_earlier(info, own, transport.generation())) {
         let stays = from.is_some_and(|from| transport.addresses().get(&from) == Some(&info.address));
         let why = if stays {
-            "this member has not yet fetched the snapshot of the new generation"
+            "this member has not yet fetched the snapshot that follows the site takeover"
         } else {
             SUPERSEDED
         };
@@ -260,7 +260,8 @@ async fn packets(State(gate): State<MemberGate>, request: Request) -> Response {
         return conflict(&mismatch).into_response();
     }
     if info.generation > transport.generation() && !is_frozen(&gate).await {
-        return conflict(&"this member's data generation has changed").into_response();
+        return conflict(&"this member's data is from an earlier generation, before the last takeover")
+            .into_response();
     }
     if gate.transport().refuses_twin(from, info.process, Origin::of(&request).peer.ip()) {
         let address = &info.address;

@@ -60,7 +60,7 @@ const JOINS: &[Family<JoinView>] = &[
     ("join_filtered", true, "Events that did not match the filter", |j| j.counters.filtered_total.into()),
     ("join_duplicate", true, "Events dropped as duplicates", |j| j.counters.duplicate_total.into()),
     ("join_hop_stopped", true, "Events stopped by the hop limit", |j| j.counters.hop_stopped_total.into()),
-    ("join_split_horizon", true, "Events skipped as already seen by the destination", |j| {
+    ("join_split_horizon", true, "Events skipped because they already passed through the destination", |j| {
         j.counters.split_horizon_total.into()
     }),
     ("join_expired", true, "Events that expired", |j| j.counters.expired_total.into()),
@@ -68,9 +68,12 @@ const JOINS: &[Family<JoinView>] = &[
     ("join_retried", true, "Retries because the destination was blocked", |j| {
         j.counters.retried_total.into()
     }),
-    ("join_hop_refresh_missed", true, "Hop limit updates for events that were already removed", |j| {
-        j.counters.hop_refresh_missed_total.into()
-    }),
+    (
+        "join_hop_refresh_missed",
+        true,
+        "Hop limit updates ignored because the event was already removed",
+        |j| j.counters.hop_refresh_missed_total.into(),
+    ),
 ];
 
 const LINKS: &[Family<LinkLine>] = &[
@@ -98,9 +101,7 @@ const BRIDGES: &[Family<BridgeLine>] = &[
         b.view.counters.forwarded_total.into()
     }),
     ("bridge_fetched", true, "Messages fetched from the server", |b| b.view.counters.fetched_total.into()),
-    ("bridge_repeated", true, "Messages transferred as redeliveries", |b| {
-        b.view.counters.repeated_total.into()
-    }),
+    ("bridge_repeated", true, "Messages resent after a failure", |b| b.view.counters.repeated_total.into()),
     ("bridge_looped", true, "Messages not sent back to their source, to prevent loops", |b| {
         b.view.counters.looped_total.into()
     }),
@@ -159,7 +160,7 @@ const BROKER: &[Family<StatusView>] = &[
         "Memory limit for messages, above which producers are blocked",
         |b| b.message_memory_limit.into(),
     ),
-    ("journal_wait_seconds", false, "Time that the journal has been stalled", |b| {
+    ("journal_wait_seconds", false, "Duration of the current journal write stall", |b| {
         (b.journal_wait_ms / 1_000).into()
     }),
 ];
@@ -310,7 +311,7 @@ impl Page {
         page.family(
             "omitted",
             "gauge",
-            "Stores, joins and named objects omitted because the time series limit is reached",
+            "Stores, joins and named objects omitted from this scrape by the series limit",
         );
         page.sample("omitted", &[], choice.omitted);
         page.statistics(&table, details, stores);

@@ -83,7 +83,8 @@ fn receiver_note(MatchView { subscription, filter, to, gets, why }: &MatchView) 
 pub(super) struct TopologyParams {
     /// Lists only the brokers that may hold messages of this queue, and omits the links.
     queue: Option<String>,
-    /// With `queue`: lists only unreachable brokers. `via` is the local link to each, if its `include` and `exclude` allow the queue.
+    /// With `queue`: lists only unreachable brokers. Each broker's `via` then names the local link to it, if that link's filters allow
+    /// the queue.
     unreachable: bool,
 }
 

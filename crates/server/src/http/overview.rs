@@ -412,7 +412,7 @@ fn way(links: &BTreeMap<Ends, NetworkLink>, from: &str, to: &str) -> Vec<Ends> {
 fn silent(broker: &BrokerOverview, now: u64) -> Alarm {
     let name = &broker.overview.name;
     let last = if broker.answered == 0 {
-        "It has not responded yet."
+        "The broker has not responded yet."
     } else {
         "Showing its last reported statistics."
     };

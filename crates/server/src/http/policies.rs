@@ -23,7 +23,7 @@ use serde_json::json;
 pub(super) struct ChangeParams {
     /// Reports the effect without making changes.
     pub(super) dry_run: bool,
-    /// Confirms that stored messages may expire or be evicted.
+    /// Confirms that the change may expire or evict stored messages.
     pub(super) discard: bool,
 }
 

@@ -182,7 +182,7 @@ fn noun_of(path: &str) -> &str {
 #[serde(deny_unknown_fields)]
 pub(super) struct RightParams {
     user: String,
-    /// The address of a queue or topic, or `.` for the broker itself.
+    /// Address of the queue or topic for which permissions are returned, or `.` for the broker itself.
     on: String,
     right: String,
 }

@@ -305,7 +305,7 @@ fn of_bridges() -> [Route; 7] {
 /// Routes for the interest of neighbours' subscribers.
 fn of_interest() -> Vec<Route> {
     vec![
-        look("/interest", "Channels that are forwarded by interest", get(interest::list)).about(Subject::Any),
+        look("/interest", "Channels with interest-based forwarding", get(interest::list)).about(Subject::Any),
         look(
             "/interest/explain",
             "Explain why a channel is or is not forwarded over a link",
@@ -441,7 +441,7 @@ fn of_members() -> [Route; 8] {
         look("/sites", "Cluster sites and their replication lag", get(sites::list)),
         change("POST", "/sites/{site}/switch", "Make site {site} the active site", post(sites::switch))
             .with_dry_run(),
-        look("/forks", "Store positions at recent site takeovers", get(sites::forks)).needs(Right::Manage),
+        look("/forks", "Last event ids at recent site takeovers", get(sites::forks)).needs(Right::Manage),
     ]
 }
 

@@ -51,9 +51,9 @@ pub(super) async fn show(stores: Stores, Names(name): Names<String>, _: NoParams
 #[derive(Debug, Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct PutParams {
-    /// Creates a queue even if a channel has the same name.
+    /// Creates the queue even if a channel has the same name.
     force: bool,
-    /// Confirms that stored messages may expire or be evicted.
+    /// Confirms that the change may expire or evict stored messages.
     discard: bool,
 }
 
@@ -75,7 +75,7 @@ pub(super) async fn put(
 #[derive(Debug, Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct AlterParams {
-    /// Confirms that stored messages may expire or be evicted.
+    /// Confirms that the change may expire or evict stored messages.
     discard: bool,
 }
 
@@ -190,11 +190,11 @@ const PIECE: usize = 4 << 20;
 #[derive(Debug, Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct BodyParams {
-    /// The offset of the first byte.
+    /// Offset of the first byte to return.
     from: usize,
     /// Maximum number of bytes to return, up to 4 MiB.
     max: Option<usize>,
-    /// Read the whole AMQP message, without its header section, instead of its body.
+    /// Returns the whole AMQP message (except its header section) instead of only the body.
     whole: bool,
 }
 

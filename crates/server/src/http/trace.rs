@@ -39,7 +39,7 @@ pub(super) struct MessageParams {
     id: String,
     /// Search only this queue or channel.
     r#in: Option<String>,
-    /// Whether to also query the other brokers.
+    /// Whether to also query the other brokers in the network.
     #[serde(default)]
     trace: bool,
 }
@@ -124,7 +124,7 @@ async fn here(app: &App, id: &str, only: Option<&str>) -> ApiResult<Value> {
         let unseen = since
             .filter(|_| passages.is_empty())
             .map(|since| format!(", and it is not in the delivery history of the last {}", ago(since)));
-        text.push(format!("{name}: no queue or channel has it{}", unseen.unwrap_or_default()));
+        text.push(format!("{name}: no queue or channel contains the message{}", unseen.unwrap_or_default()));
     }
     for item in &found {
         let lines = item["text"].as_array().into_iter().flatten().filter_map(Value::as_str);
@@ -183,11 +183,11 @@ fn told(passage: &Passage) -> String {
     let Passage { party, outcome, .. } = passage;
     let (peer, address) = (&party.peer, passage.address());
     let what = match party.operation {
-        Operation::Store if address.is_empty() => format!("client '{peer}' sent it"),
-        Operation::Store => format!("client '{peer}' sent it to '{address}'"),
-        Operation::Arrive => format!("it arrived over the link from {peer}"),
-        Operation::Forward => format!("it was forwarded over the link to {peer}"),
-        Operation::Deliver => format!("client '{peer}' received it from '{address}'"),
+        Operation::Store if address.is_empty() => format!("client '{peer}' sent the message"),
+        Operation::Store => format!("client '{peer}' sent the message to '{address}'"),
+        Operation::Arrive => format!("the message arrived over the link from {peer}"),
+        Operation::Forward => format!("the message was forwarded over the link to {peer}"),
+        Operation::Deliver => format!("client '{peer}' received the message from '{address}'"),
     };
     match (party.operation, *outcome) {
         (_, None) => format!("{what}, not acknowledged yet"),
@@ -218,7 +218,7 @@ async fn publications(app: &App, id: &str, until: Instant) -> ApiResult<(Vec<Val
             json!({
                 "kind": "topic", "name": holder, "topic": topic, "event": event.id, "arrived": event.arrived, "origin": event.origin,
                 "state": state, "passed": [], "held_by": [], "returns": [], "joins": [],
-                "text": [format!("{holder} contains it, on topic '{topic}': {state}")],
+                "text": [format!("{holder} contains the message, on topic '{topic}': {state}")],
             })
         }));
         place = next;
@@ -256,19 +256,24 @@ async fn search(
 async fn described(app: &App, (kind, name): &Store, event: &EventView) -> ApiResult<Value> {
     let custody = app.admin.ask(ask::custody(*kind, name.clone(), event.id)).await?;
     let mut text = vec![format!(
-        "{} '{name}' contains it as event {}: {}",
+        "{} '{name}' contains the message as event {}: {}",
         kind.noun().as_str(),
         event.id,
         state(event, custody.is_leaving),
     )];
     if !custody.passed.is_empty() {
-        text.push(format!("  it came from {}", custody.passed.join(" via ")));
+        text.push(format!("  the message came from {}", custody.passed.join(" via ")));
     }
     for ReturnView { time, store, client, how } in &custody.returns {
         let ago = stats::age(app.info.statistics.now().saturating_sub(*time));
-        text.push(format!("  {client} received it from '{store}' and {how}, {ago} ago"));
+        text.push(format!("  {client} received the message from '{store}' and {how}, {ago} ago"));
     }
-    text.extend(custody.held_by.iter().map(|client| format!("  {client} holds it now")));
+    text.extend(
+        custody
+            .held_by
+            .iter()
+            .map(|client| format!("  {client} has received the message, but not acknowledged it")),
+    );
     let mut joins = Vec::new();
     if *kind == StoreKind::Channel {
         let items = app.admin.ask(ask::list_joins(Some(name.clone()))).await?;
@@ -330,7 +335,7 @@ async fn fate(
     }
     // The cursor of an archive counts arrivals, not events.
     if join.settings.archive && join.lag_events == 0 {
-        return Ok((Some(true), "archived, unless the join was created later".to_owned()));
+        return Ok((Some(true), "archived, unless the message is older than the join".to_owned()));
     }
     if join.settings.archive || join.cursor < event {
         let why = if join.reason.is_empty() { join.state.as_str() } else { &join.reason };

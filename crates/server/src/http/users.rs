@@ -215,6 +215,6 @@ async fn accept(admin: &AdminHandle, logins: &Logins, name: &str) -> Result<(), 
     change
         .ask(ask::put_definition(name.to_owned(), UserSettings { invited_until: 0, ..settings }.wrap()))
         .await?;
-    tracing::info!(user = name, "the invitation was accepted");
+    tracing::info!(user = name, "a peer accepted its link invitation");
     follow(admin, logins).await
 }

@@ -32,7 +32,7 @@ pub(crate) fn set_level(level: LogLevel) {
 
 /// The log; dropping it waits a moment for the lines that are still to be written.
 #[derive(Debug)]
-#[must_use = "lines are lost when the program ends without dropping this"]
+#[must_use = "dropping this value flushes the log; without it, lines are lost at exit"]
 pub struct Log {
     _writer: LineWriter,
 }

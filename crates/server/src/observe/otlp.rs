@@ -105,7 +105,7 @@ impl Collector {
                 (dropped, error) => {
                     timings.spans_dropped.fetch_add(dropped.min(count), Relaxed);
                     if !std::mem::replace(&mut failing, true) {
-                        tracing::warn!(error, "the trace collector accepts no spans: dropping spans");
+                        tracing::warn!(error, "the trace collector is not accepting spans: dropping spans");
                     }
                 }
             }

@@ -575,7 +575,11 @@ impl<S: Stream> Connection<S> {
                     node.answer(caller, &peer, &request).await.map(Some)
                 }
                 (request, Some(tools)) => tools.manage(caller, request).await.map(|()| None),
-                (_, None) => Err(Refusal::new(Code::NotSupported, "request", "'activemq_tools' is not set")),
+                (_, None) => Err(Refusal::new(
+                    Code::NotSupported,
+                    "request",
+                    "ActiveMQ management requests are disabled: set [broker] activemq_tools",
+                )),
             }
         }));
     }

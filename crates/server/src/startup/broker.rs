@@ -357,7 +357,7 @@ impl Broker {
         self.engine.send(Input::Settle(done));
         if settled.recv_timeout(SETTLE) == Err(std::sync::mpsc::RecvTimeoutError::Timeout) {
             tracing::warn!(
-                "timed out waiting for a peer to settle messages: its exclusive queues and groups may be blocked until this broker returns"
+                "timed out waiting for a peer to settle messages: its exclusive queues and groups may be blocked until this broker restarts"
             );
         }
         // The engine learns of the stop before the connections that it ends.

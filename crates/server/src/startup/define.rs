@@ -74,7 +74,9 @@ impl<E, F: AsyncFnMut(Request) -> Result<Reply, E>> Application<'_, F> {
         self.ask(ask::set_broker(self.settings.clone()), None).await?;
         let Some(known) = self.ask(ask::list_configured(), None).await? else { return Ok(()) };
         if config.development && !known.is_empty() {
-            tracing::warn!("keeping stored definitions and defaults from an earlier configuration file");
+            tracing::warn!(
+                "started without a configuration file: keeping stored definitions and defaults from an earlier configuration file"
+            );
             // In this order, the users of that file keep their sessions.
             self.ask(ask::applying(false), None).await?;
             return self.ask(ask::set_users(people(config)), None).await.map(drop);
@@ -95,7 +97,7 @@ impl<E, F: AsyncFnMut(Request) -> Result<Reply, E>> Application<'_, F> {
             }
         }
         if let Some(summary) = Discard::summary(&self.outcome.discards) {
-            tracing::warn!(summary, "applying the configuration file affects stored messages");
+            tracing::warn!(summary, "the configuration file causes stored messages to expire or be evicted");
         }
         // Behind the new authority entries and before the old ones go: who moves to another group keeps his rights all the time.
         self.ask(ask::set_users(people(config)), None).await?;

@@ -162,8 +162,8 @@ fn memory_low(table: &Table) -> Option<Alarm> {
         table.status().and_then(|status| near(status.message_memory, status.message_memory_limit));
     let why = match (of_process, of_messages) {
         (Some(used), _) => format!(
-            "The process is using {used} allowed by its container, and will be killed above that. Raise the container limit, or lower \
-             [limits] memory."
+            "The process is using {used} allowed by its container, and will be killed if it exceeds the limit. Raise the container \
+             limit, or lower [limits] memory."
         ),
         (None, Some(used)) => format!(
             "Messages are using {used}. Producers are blocked at the limit: add consumers, or raise [limits] memory."
@@ -509,7 +509,7 @@ fn stuck(client: &ClientLine, now: WallMs) -> Option<Alarm> {
         since,
         what: format!("Client {name} is stalled"),
         why: format!(
-            "It has held {held} from {store} for {} without acknowledging any.",
+            "The client has held {held} from {store} for {} without acknowledging any.",
             age(now.saturating_sub(since))
         ),
         count: end.held,
@@ -534,7 +534,7 @@ pub(super) fn of_store(table: &Table, store: &StoreLine, now: WallMs) -> Option<
             code: "MESSAGES_REFUSED".into(),
             what: format!("{name} refuses messages"),
             why: format!(
-                "{refused} per second over the last ten seconds. Check whether the destination is full."
+                "Refused messages: {refused} per second over the last ten seconds. Check whether the destination is full."
             ),
             ..alarm
         });
@@ -579,7 +579,7 @@ fn messages(count: u64) -> String {
 }
 
 pub(super) fn waiting_messages(count: u64) -> String {
-    format!("{} wait{}", messages(count), if count == 1 { "s" } else { "" })
+    format!("{} {} waiting", messages(count), if count == 1 { "is" } else { "are" })
 }
 
 fn events(count: u64) -> String {
@@ -638,7 +638,7 @@ mod tests {
             refused(link.insert(next), 1_000_000).map(|alarm| alarm.why)
         };
         assert_eq!([after(1.0, "no room"), after(59.0, "no room")], [None, None]);
-        assert_eq!(after(1.0, "no room").as_deref(), Some("No room. 3 messages wait for it."));
+        assert_eq!(after(1.0, "no room").as_deref(), Some("No room. 3 messages are waiting for it."));
         assert_eq!([after(1.0, ""), after(1.0, "no room")], [None, None]);
     }
 }

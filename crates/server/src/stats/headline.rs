@@ -21,7 +21,7 @@ const SENTENCES: &[(&str, Sentence)] = &[
     ("STANDBY_BEHIND", |(count, _), _| counted(count, "standby site is", "standby sites are", "behind.")),
     ("MEMBER_SILENT", |(count, _), _| counted(count, "member does", "members do", "not respond.")),
     ("MEMBER_EXPECTED", |_, _| "A cluster treats this broker as its member.".to_owned()),
-    ("MEMBER_TWICE", |_, _| "Two processes run as one member.".to_owned()),
+    ("MEMBER_TWICE", |_, _| "Two processes claim to be the same cluster member.".to_owned()),
     ("MEMBER_DAMAGED", |_, _| "The disk of a member is damaged.".to_owned()),
     ("MEMBER_DIFFERS", |_, _| "A member's message counts differ from the leader's.".to_owned()),
     ("BROKER_SILENT", |(count, _), _| counted(count, "broker does", "brokers do", "not respond.")),

@@ -35,7 +35,7 @@ impl Notices {
         for path in [&older(&file), &file] {
             let bytes = fs::read(path).unwrap_or_else(|error| {
                 if error.kind() != io::ErrorKind::NotFound {
-                    tracing::warn!(%error, file = %path.display(), "failed to read the stored notices");
+                    tracing::warn!(%error, file = %path.display(), "failed to read the stored notices (operator changes and alarms)");
                 }
                 Vec::new()
             });
@@ -97,7 +97,7 @@ impl Notices {
             let file = self.file.clone();
             let written = tokio::task::spawn_blocking(move || append(&file, &notices)).await;
             if let Err(error) = written.map_err(io::Error::other).flatten() {
-                tracing::warn!(%error, "failed to write notices: they will be lost at the next restart");
+                tracing::warn!(%error, "failed to write notices (operator changes and alarms): they will be lost at the next restart");
             }
         }
     }

@@ -48,7 +48,7 @@ impl Series {
 
     /// Adds samples of 0 to a series that is silent.
     pub(super) fn skip(&mut self, samples: usize) {
-        debug_assert!(self.is_silent(), "a series with samples takes each round");
+        debug_assert!(self.is_silent(), "only a series without traffic may skip samples");
         self.zeros = self.zeros.saturating_add(samples).min(SAMPLES);
     }
 

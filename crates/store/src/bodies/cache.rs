@@ -180,8 +180,11 @@ impl Cache {
 
     #[inline]
     fn assert_cached_is_resident(&self) {
-        debug_assert!(self.cached.count <= self.resident.count, "more bodies are cached than resident");
-        debug_assert!(self.cached.bytes <= self.resident.bytes, "more bytes are cached than resident");
+        debug_assert!(
+            self.cached.count <= self.resident.count,
+            "the cached message count exceeds the resident count"
+        );
+        debug_assert!(self.cached.bytes <= self.resident.bytes, "the cached bytes exceed the resident bytes");
     }
 }
 

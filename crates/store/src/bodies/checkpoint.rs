@@ -94,7 +94,7 @@ impl Bodies {
             }
             self.cool();
         }
-        debug_assert!(self.are_accounts_exact(), "the cache has miscounted");
+        debug_assert!(self.are_accounts_exact(), "the message cache counters are inconsistent");
     }
 
     /// The written bodies that have holders but no durable one, in ascending order.
@@ -110,13 +110,13 @@ impl Bodies {
 
     /// Emits the records of a checkpoint: the places of all written bodies. A body that has no place yet is emitted whole.
     pub fn checkpoint(&self, emit: &mut dyn FnMut(Record)) {
-        debug_assert!(self.are_accounts_exact(), "the cache has miscounted");
+        debug_assert!(self.are_accounts_exact(), "the message cache counters are inconsistent");
         self.leaves().for_each(|leaf| emit_page(leaf, emit));
     }
 
     /// Begins a checkpoint that takes the pages one by one.
     pub fn begin_checkpoint(&mut self) {
-        debug_assert!(self.are_accounts_exact(), "the cache has miscounted");
+        debug_assert!(self.are_accounts_exact(), "the message cache counters are inconsistent");
         self.pages.begin_checkpoint();
     }
 

@@ -185,7 +185,7 @@ impl Bodies {
     pub fn write(&mut self, id: BodyId, step: Step, at: u32, in_queue: bool) {
         debug_assert!(
             self.unplaced.back().is_none_or(|(last, ..)| *last <= step),
-            "steps are written in order"
+            "journal steps must be written in order"
         );
         let was_written = self.change(id, |body| std::mem::replace(&mut body.written, true));
         self.unplaced.push_back((step, id, at));
@@ -421,7 +421,7 @@ impl Bodies {
         let body = page.get_mut(id)?;
         let was_busy = body.is_busy();
         let result = change(body);
-        debug_assert!(body.is_consistent(), "the flags of {id:?} contradict each other");
+        debug_assert!(body.is_consistent(), "the flags of message body {id:?} are inconsistent");
         let is_busy = body.is_busy();
         page.busy = page.busy + u32::from(is_busy) - u32::from(was_busy);
         Some(result)
@@ -434,7 +434,7 @@ impl Bodies {
             if !may_drop(body) {
                 return None;
             }
-            debug_assert!(body.place.is_some(), "an evicted body can be read back");
+            debug_assert!(body.place.is_some(), "an evicted message body must have a location on disk");
             Some((body.message.take()?.len(), std::mem::take(&mut body.cached)))
         };
         if let Some((length, was_cached)) = self.change(id, take).flatten() {
@@ -486,7 +486,7 @@ impl Bodies {
         if let Some(place) = body.place {
             self.segments.remove(place.frame.segment, body.length);
         }
-        debug_assert!(self.resident_count() <= self.len as u64, "more bodies are resident than exist");
+        debug_assert!(self.resident_count() <= self.len as u64, "resident count exceeds the message count");
     }
 
     /// Recounts the bodies in memory, and compares the result with the accounts of the cache.

@@ -129,7 +129,7 @@ impl BodyPage {
     /// Inserts a body into its empty slot.
     #[inline]
     pub(super) fn put(&mut self, id: BodyId, body: Body) {
-        debug_assert!(self.get(id).is_none(), "{id:?} is given twice");
+        debug_assert!(self.get(id).is_none(), "duplicate message body id {id:?}");
         let at = slot(id.0);
         self.first = id.0 - at as u64;
         if self.slots.len() < at {
@@ -245,7 +245,7 @@ impl Freeze for BodyPage {
             return None;
         }
         debug_assert_eq!(self.live().count(), self.live as usize);
-        debug_assert!(!self.live().any(Body::is_busy), "a packed page would lose a body");
+        debug_assert!(!self.live().any(Body::is_busy), "a page can't be packed while a body is in use");
         let mut bytes = Vec::new();
         put_bodies(self.stored().into_iter(), &mut bytes);
         let durable = bytes.len();

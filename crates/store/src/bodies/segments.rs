@@ -34,7 +34,7 @@ impl Segments {
 
     #[inline]
     pub(super) fn add(&mut self, segment: u64, messages: u64, bytes: u64) {
-        debug_assert!(messages > 0, "a listed segment has a live body");
+        debug_assert!(messages > 0, "a listed segment must contain at least one message");
         let used = self.0.entry(segment).or_default();
         used.messages += messages;
         used.bytes += bytes;

@@ -162,7 +162,7 @@ impl EventLog {
         let number = id / PAGE;
         let page = self.pages.change(number)?;
         let entry = page.take(index(id))?;
-        debug_assert_eq!(entry.event.id, id, "an event lies in the slot of its id");
+        debug_assert_eq!(entry.event.id, id, "an event must be stored in the slot for its id");
         let is_empty = page.live == 0;
         let can_grow = page.end() < SLOTS;
         self.len -= 1;
@@ -239,7 +239,7 @@ impl EventLog {
 
     /// Emits the events that are on disk, one encoded page at a time, for [`Self::restore`]. Cold pages stay cold.
     pub fn checkpoint(&self, mut emit: impl FnMut(Bytes)) {
-        debug_assert_eq!(self.count_from(0, |_| true), self.len, "the log has miscounted its events");
+        debug_assert_eq!(self.count_from(0, |_| true), self.len, "the log's event count is inconsistent");
         for leaf in self.leaves() {
             if let Some(frozen) = leaf.if_cold().filter(|frozen| frozen.all_on_disk && frozen.appended == 0) {
                 emit(Bytes::copy_from_slice(&frozen.bytes[..frozen.durable]));

@@ -183,8 +183,14 @@ impl Freeze for EventPage {
     fn freeze(&self) -> Option<Frozen> {
         let entries: Vec<&Entry> = self.slots.iter().flatten().collect();
         debug_assert_eq!(entries.len(), self.live as usize);
-        debug_assert!(entries.is_sorted_by(|one, next| one.event.id < next.event.id), "ids ascend in a page");
-        debug_assert!(self.slots.iter().take(self.low).all(Option::is_none), "no event lies below `low`");
+        debug_assert!(
+            entries.is_sorted_by(|one, next| one.event.id < next.event.id),
+            "event ids in a page must be in ascending order"
+        );
+        debug_assert!(
+            self.slots.iter().take(self.low).all(Option::is_none),
+            "slots below `low` must be empty"
+        );
         Some(pack(&entries))
     }
 

@@ -28,7 +28,7 @@ impl SharedCredit {
 
     /// Uses one credit, and returns the number of its delivery.
     pub(super) fn take(&self) -> u64 {
-        debug_assert!(self.window() > 0, "a part delivers only with credit");
+        debug_assert!(self.window() > 0, "a sub-consumer must have credit to deliver");
         self.sent.fetch_add(1, Relaxed)
     }
 }

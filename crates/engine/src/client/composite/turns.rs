@@ -164,7 +164,7 @@ fn begin_turn(broker: &mut Broker, key: ConsumerKey, part: ConsumerKey) {
     if let Some(state) = &mut consumer.part {
         state.is_waiting = false;
     }
-    debug_assert!(!consumer.held, "the composite is held, not its parts");
+    debug_assert!(!consumer.held, "flow control must block the composite consumer, not its sub-consumers");
     broker.credit(part, u64::MAX, true);
     let deadline = broker.storage.state.now.mono.saturating_add(TURN_MS);
     broker.storage.work.wake_by(deadline, Task::EndTurn(key));

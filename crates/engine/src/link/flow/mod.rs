@@ -170,7 +170,7 @@ impl Outflow {
 
     /// Notes that a message was given away.
     pub(crate) fn note_given(&mut self, number: u64, event: EventId, durable: bool) {
-        debug_assert!(self.given.back().is_none_or(|last| last.number < number), "numbers rise");
+        debug_assert!(self.given.back().is_none_or(|last| last.number < number), "sequence must increase");
         self.given.push_back(Given { number, event, durable });
         self.next = self.next.max(number.saturating_add(1));
         if durable {

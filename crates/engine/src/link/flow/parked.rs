@@ -89,7 +89,7 @@ pub(super) fn behind_others(
     let waiting = state.store(*state.queues.get(name_for(&state.stores[store]).as_str())?)?.log.len();
     if waiting >= MOST {
         let name = state.address_of(store);
-        let text = format!("'{name}' is full, and {MOST} messages are already waiting for it");
+        let text = format!("'{name}' is full, and {MOST} messages are already waiting for free space in it");
         return Some(Err(Refusal::new(Code::QueueFull, name, text)));
     }
     (waiting > 0).then(|| park(broker, store, event))

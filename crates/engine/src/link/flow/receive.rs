@@ -266,7 +266,9 @@ impl Intake<'_> {
         let inflow = &self.state().links.inflows[&self.inflow];
         let (name, seen) = (&inflow.name, inflow.seen);
         if carried.transit.as_ref().and_then(|transit| transit.path.last()) != Some(&inflow.peer) {
-            let text = format!("the path of message {number} of '{name}' does not end with the sending peer");
+            let text = format!(
+                "the routing path of message {number} for '{name}' does not end with the peer that sent it"
+            );
             return Err(Stop::Lie(text));
         }
         if number <= seen {
@@ -670,7 +672,7 @@ fn check_origin(storage: &mut Storage, conn: ConnId, carried: &Carried) -> Resul
     };
     let name = store.name.to_string();
     let text = format!(
-        "the peer reports local message {} of '{name}' as the origin, but that message does not exist",
+        "the peer reports that a message originated here as event {} of '{name}', but that event does not exist",
         origin.event
     );
     storage.state.links.warn(conn, Concern::Origin, text.clone());
@@ -744,7 +746,7 @@ fn way_into_queue(
         }
         _ => {
             let text = format!(
-                "the peer returned a message to '{}', which is not a shared queue here",
+                "the peer returned a message to '{}', which is not a queue that this broker shares with its peers",
                 shorten(name)
             );
             return Err(Refusal::new(Code::UnknownBroker, shorten(name), text));

@@ -34,7 +34,7 @@ pub(crate) fn open_flow(broker: &mut Broker, conn: ConnId, link: LinkNo, request
 fn inflow_for(broker: &mut Broker, conn: ConnId, request: &FlowRequest) -> Result<InflowKey, Refusal> {
     let link = broker.storage.state.links.of_conn(conn);
     let Some((link, neighbour)) = link.and_then(|link| Some((link, link.neighbour.as_ref()?))) else {
-        let text = "only a peer broker can attach a flow: connect as a link";
+        let text = "only a peer broker can attach a broker-to-broker flow: connect over a broker link";
         return Err(Refusal::new(Code::NotAuthorized, shorten(&request.name), text));
     };
     if !link.takes() {
@@ -46,7 +46,7 @@ fn inflow_for(broker: &mut Broker, conn: ConnId, request: &FlowRequest) -> Resul
     let known = broker.storage.state.links.inflow_names.get(&(peer, name.clone())).copied();
     let before = known.and_then(|inflow| broker.storage.state.links.inflows.get(&inflow));
     if before.is_some_and(|before| attach < before.attach) {
-        let text = "superseded by a newer attach request for this flow";
+        let text = "superseded by a newer attach request from the peer for the same queue";
         return Err(Refusal::new(Code::IllegalState, shorten(&request.name), text));
     }
     let has_numbers = before.is_some_and(|before| before.seen > 0);
@@ -59,7 +59,9 @@ fn inflow_for(broker: &mut Broker, conn: ConnId, request: &FlowRequest) -> Resul
         None => {
             let all = broker.storage.state.links.inflow_names.range((peer, String::new())..);
             if name.len() > 512 || all.take_while(|((of, _), _)| *of == peer).take(FLOWS).count() == FLOWS {
-                let text = format!("a peer is limited to {FLOWS} flows, and a flow name to 512 bytes");
+                let text = format!(
+                    "a peer is limited to {FLOWS} flows (forwarded queues), and a flow name to 512 bytes"
+                );
                 return Err(Refusal::new(Code::LimitReached, shorten(&name), text));
             }
             let inflow = broker.storage.state.links.next_inflow();
@@ -72,7 +74,7 @@ fn inflow_for(broker: &mut Broker, conn: ConnId, request: &FlowRequest) -> Resul
     if let Some(older) = state.producer.take()
         && let Some(older) = broker.close_producer_quietly(older)
     {
-        let refusal = Refusal::new(Code::Stolen, shorten(&request.name), "the flow was reattached");
+        let refusal = Refusal::new(Code::Stolen, shorten(&request.name), "replaced by the peer's new link");
         broker
             .storage
             .work

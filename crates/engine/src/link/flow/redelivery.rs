@@ -73,7 +73,7 @@ pub(super) fn follow(storage: &mut Storage, conn: ConnId, store: StoreKey, trait
         if differs {
             tracing::warn!(
                 queue = %queue.name, neighbour,
-                "a queue's redelivery settings differ from a peer's, so the local ones apply here: use the same settings on both brokers"
+                "a queue's redelivery settings differ from those of a peer, so the local settings apply: use the same settings on both brokers"
             );
         }
         return;

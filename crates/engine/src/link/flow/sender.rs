@@ -467,7 +467,7 @@ fn neighbour_regressed(storage: &mut Storage, key: FlowKey, conn: ConnId, stored
     let flow = &storage.state.links.outflows[key];
     let (first, last, queue) = (stored + 1 - flow.floor, flow.told - flow.floor, flow.queue);
     let join = joins::join_of(&storage.state, queue).and_then(|join| storage.state.joins.get(&join));
-    let lost = "they are lost, unless that broker had delivered or forwarded them";
+    let lost = "these messages are lost, unless that broker had already delivered or forwarded them";
     let (of, result) = match join {
         Some(join) => (
             format!("join '{}'", join.name),
@@ -475,7 +475,7 @@ fn neighbour_regressed(storage: &mut Storage, key: FlowKey, conn: ConnId, stored
         ),
         None if storage.state.stores[queue].is_transmission() => {
             let queue = storage.state.address_of(queue);
-            (format!("those sent to its queues (transmission queue '{queue}')"), lost)
+            (format!("the messages for its queues (transmission queue '{queue}')"), lost)
         }
         None => (format!("queue '{}'", storage.state.address_of(queue)), lost),
     };

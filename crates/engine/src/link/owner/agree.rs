@@ -24,7 +24,7 @@ use std::sync::Arc;
 const REVIEWS_PER_TURN: usize = 256;
 
 const _: () =
-    assert!(DEPARTURE_MS >= 5 * demand::LINGER_MS, "a departure is stated for longer than its demand");
+    assert!(DEPARTURE_MS >= 5 * demand::LINGER_MS, "DEPARTURE_MS must be at least five times LINGER_MS");
 
 /// Requests a review, because the consumers of a queue have changed or dispatch has met a key without an owner.
 pub(crate) fn review_soon(storage: &mut Storage, queue: StoreKey) {

@@ -185,7 +185,7 @@ pub(super) fn delay_of(state: &State, queue: StoreKey) -> Option<String> {
     })?;
     let entry = state.links.rosters.name_of(*entry);
     Some(format!(
-        "they may be duplicates, and their entry broker '{entry}' is unreachable. {}",
+        "the messages may be duplicates, and the broker that first received them, '{entry}', is unreachable. {}",
         doubt::RESOLVE
     ))
 }

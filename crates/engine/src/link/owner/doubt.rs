@@ -133,7 +133,7 @@ pub(crate) fn delay_of(state: &State, queue: StoreKey) -> Option<String> {
     let store = &state.stores[queue];
     if let Some(home) = stand_in::awaited_home(state, &store.name) {
         return Some(format!(
-            "to preserve ordering, they are waiting for earlier publications {}",
+            "to preserve ordering, the messages are waiting for earlier publications {}",
             at_unreachable(&home)
         ));
     }
@@ -151,7 +151,7 @@ pub(crate) fn delay_of(state: &State, queue: StoreKey) -> Option<String> {
         let at = state.links.network.as_ref()?.name(state.links.agreements.doubting(&store.name).next()?)?;
         Some(format!("in doubt on a link of broker '{at}'. {RESOLVE} on that broker"))
     })?;
-    Some(format!("to preserve ordering, they are waiting for earlier messages {place}"))
+    Some(format!("to preserve ordering, the messages are waiting for earlier messages {place}"))
 }
 
 /// The messages in doubt on their way home, for `net stuck`.
@@ -161,7 +161,10 @@ pub(crate) fn returning_views(state: &State) -> impl Iterator<Item = RestingView
         returning.map(move |stuck| RestingView {
             queue: queue.to_string(),
             messages: stuck.events.len() as u64,
-            reason: format!("they are returning to their entry broker and are {}", describe(state, stuck)),
+            reason: format!(
+                "the messages are returning to the broker that first received them, and are {}",
+                describe(state, stuck)
+            ),
         })
     })
 }

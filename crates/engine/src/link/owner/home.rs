@@ -417,7 +417,7 @@ pub(crate) fn absent_views(state: &State) -> impl Iterator<Item = RestingView> {
                 queue: queue.to_string(),
                 messages: sweep.leaving.get(over).map_or(0, BTreeSet::len) as u64,
                 reason: format!(
-                    "to preserve ordering, they must return to their entry broker '{homes}', and {advice}"
+                    "to preserve ordering, the messages must return to the broker that first received them, '{homes}', and {advice}"
                 ),
             })
         })
@@ -494,7 +494,7 @@ pub(crate) fn release(
 /// Ends all returns, because the last link is deleted.
 pub(super) fn end_all(broker: &mut Broker) {
     if let Err(refusal) = release(broker, |_, _| true) {
-        tracing::warn!(%refusal, "failed to unblock messages that were returning to their entry broker over a deleted link");
+        tracing::warn!(%refusal, "failed to unblock messages that were being returned to their originating broker over a deleted link");
         broker.storage.work.wake_by(broker.storage.state.now.mono + RELEASE_AGAIN_MS, Task::Talk);
     }
     let mut sweeps = std::mem::take(&mut broker.storage.state.links.sweeps);

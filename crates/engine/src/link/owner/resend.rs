@@ -138,7 +138,8 @@ pub(super) fn begin(storage: &mut Storage, queue: StoreKey, relay: &str, owner: 
         return;
     }
     let name = Arc::clone(&storage.state.stores[queue].name);
-    tracing::info!(queue = %name, relay, messages = messages.len(), "intermediate broker lost: resending in-doubt messages on another route");
+    tracing::info!(queue = %name, relay, messages = messages.len(), "an intermediate broker is unreachable: resending in-doubt \
+         messages on another route");
     let batch = Batch {
         relay: relay.to_owned(),
         owner,

@@ -615,6 +615,6 @@ pub(super) fn partners(state: &State, queue: StoreKey) -> BTreeSet<BrokerId> {
 pub(crate) fn delay_of(state: &State, queue: StoreKey) -> Option<String> {
     let is_rerouted = state.links.trails.get(&queue).is_some_and(|trails| !trails.rerouted.is_empty());
     is_rerouted.then(|| {
-        "the route has changed, and earlier messages have not yet been recalled from the old route".to_owned()
+        "the route has changed, and earlier messages have not yet returned from the old route".to_owned()
     })
 }

@@ -94,7 +94,7 @@ fn give_up(broker: &mut Broker, name: &Arc<str>, to: &str, trails: Option<StoreK
     match home::release(broker, |_, home| *home.store == **name && home.broker == to) {
         Ok(has_released) => has_ended |= has_released,
         Err(refusal) => {
-            tracing::warn!(queue = %name, %refusal, "failed to store returned messages in their queue");
+            tracing::warn!(queue = %name, %refusal, "failed to requeue messages that a peer returned");
         }
     }
     if has_ended || trails.is_some() {
@@ -149,14 +149,19 @@ pub(crate) fn views(state: &State) -> impl Iterator<Item = BlockedView> {
         let reason = match cause {
             Cause::Here => key.and_then(|key| doubt::delay_of(state, key)).or_else(|| {
                 Some(format!(
-                    "to preserve ordering, they are waiting for earlier messages at broker '{}'",
+                    "to preserve ordering, the messages are waiting for earlier messages at broker '{}'",
                     wait.brokers.keys().next()?
                 ))
             })?,
             Cause::At(at) => {
-                format!("they are waiting at broker '{0}'. Run 'postroad net stuck --at {0}'", name_of(at))
+                format!(
+                    "the messages are waiting at broker '{0}'. Run 'postroad net stuck --at {0}'",
+                    name_of(at)
+                )
             }
-            Cause::Returning(at) => format!("waiting for a backlog to return from broker '{}'", name_of(at)),
+            Cause::Returning(at) => {
+                format!("waiting for broker '{}' to return earlier undelivered messages", name_of(at))
+            }
         };
         let waiting = key.and_then(|key| state.store(key)?.queue()).map_or(0, |queue| queue.ready.len());
         Some(BlockedView { queue: name.to_string(), waiting, waited_ms: state.now.mono - since, reason })

@@ -91,7 +91,8 @@ pub(crate) fn hear_question(storage: &mut Storage, conn: ConnId, number: u64, te
     let (Some(queue), Some(broker)) = (word("queue"), word("broker")) else { return };
     if !storage.state.may_trace(conn, queue) {
         let (code, own) = (Code::NotAuthorized.as_str(), &storage.state.settings.name);
-        let message = format!("the peer has no permission for '{}' at broker {own}", shorten(queue));
+        let message =
+            format!("the requesting peer has no permission for '{}' at broker {own}", shorten(queue));
         let error = json!({ "reason": code, "object": shorten(queue), "message": message });
         let station =
             json!({ "at": own, "text": format!("{code} {message}\n"), "notes": [], "error": error });

@@ -47,8 +47,8 @@ pub(super) fn check(
     {
         state.generations.reported = Some(later.clone());
         let text = format!(
-            "broker '{}' was replaced: '{name}' has seen generation {}, but this is generation {own}. If the newer generation \
-             is permanently lost, delete and recreate the link at '{name}'",
+            "broker '{}' was replaced by a takeover: '{name}' has seen generation {}, but this is generation {own}. If the newer \
+             generation is permanently lost, delete and recreate the link at '{name}'",
             state.settings.name, later.number
         );
         return Err(mismatch(name, text));
@@ -106,6 +106,6 @@ pub(super) fn remember(engine: &mut Engine, key: LinkKey, hello: &Hello) {
         engine.state().links.table.values().filter(|link| link.neighbour.as_ref().is_some_and(is_earlier));
     let earlier: Vec<_> = earlier.filter_map(|link| Some((link.key, link.conn?))).collect();
     for (key, conn) in earlier {
-        hang_up(engine, key, conn, "a later generation of that broker has connected");
+        hang_up(engine, key, conn, "a later generation of that broker has connected after a takeover");
     }
 }

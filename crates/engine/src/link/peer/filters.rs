@@ -120,7 +120,7 @@ pub(crate) fn inherited_filters(state: &State, link: &Link) -> Option<String> {
         format!("{name} '{}'", list.iter().map(|it| it.pattern.as_str()).collect::<Vec<_>>().join("', '"))
     });
     Some(format!(
-        "the filters of the other links to this peer apply: {}",
+        "the include and exclude filters of the other links to this peer apply: {}",
         lists.collect::<Vec<_>>().join("; ")
     ))
 }

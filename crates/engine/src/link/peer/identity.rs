@@ -101,7 +101,8 @@ pub(super) fn place_neighbour(storage: &mut Storage, neighbour: &Neighbour) -> R
         };
         let definition = Definition::Link(Box::new(settings));
         if let Err(refusal) = links::check_strands_nothing(&storage.state, &name, &definition) {
-            tracing::warn!(link = %name, error = %refusal, "peer's link no longer accepts messages: they remain queued");
+            tracing::warn!(link = %name, error = %refusal, "a peer has changed its link so that it no longer accepts messages: \
+                 messages for it remain queued");
         }
         storage.record(Record::Defined { name, definition, made_by: MadeBy::FirstUse }, true);
     }
@@ -126,7 +127,7 @@ pub(super) fn remember_neighbour(storage: &mut Storage, key: LinkKey, neighbour:
 fn make_link_for(storage: &mut Storage, hello: &Hello) -> Result<LinkKey, Refusal> {
     let name = own_name_for(hello, &storage.state.settings.name);
     if storage.state.links.names.contains_key(name.as_str()) {
-        let text = format!("link '{name}' connects to a broker other than '{}'", hello.name);
+        let text = format!("link '{name}' already exists for a broker other than '{}'", hello.name);
         return Err(mismatch(&hello.name, text));
     }
     check_made_links(&storage.state, &hello.name)?;

@@ -102,8 +102,8 @@ pub(crate) fn warn_if_hidden(state: &State, queue: &str) {
         tracing::warn!(
             queue,
             broker,
-            "an auto-created queue hides an advertised one, so messages are not forwarded: move the messages, delete the \
-             local queue, and exclude its name from [auto_create]"
+            "an auto-created local queue hides a queue advertised by another broker, so messages are not forwarded: move the \
+             messages, delete the local queue, and exclude its name from [auto_create]"
         );
     }
 }

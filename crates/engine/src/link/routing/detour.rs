@@ -116,7 +116,7 @@ impl<'a> Detours<'a> {
             && waits
             && state.links.flow_of(queue, next).is_none()
         {
-            tracing::warn!(broker = %name, over = %next, "rerouting messages: their link is down");
+            tracing::warn!(broker = %name, over = %next, "rerouting messages, because the link on their route is down");
             sender::flow_to(&mut self.broker.storage, queue, next, None);
             sender::wake_links(&mut self.broker.storage);
         }

@@ -222,7 +222,7 @@ pub(super) fn hear_keeping(engine: &mut Engine, conn: ConnId, text: &str) {
         Ok(Word::Settled) => stop::hear_settled(engine.storage(), conn),
         // Words of a later version are passed over.
         Err(error) => {
-            tracing::debug!(%error, "failed to parse a peer's update about stored publications");
+            tracing::debug!(%error, "failed to parse a peer's status update about publications stored for offline brokers");
         }
     }
 }

@@ -89,7 +89,7 @@ pub(crate) fn way_onward(storage: &mut Storage, chosen: StoreKey, to: &str, pass
 pub(crate) fn queue_for_way(storage: &mut Storage, to: &str) -> Option<StoreKey> {
     let name = format!("{WAY_QUEUE}{to}");
     if !storage.state.queues.contains_key(name.as_str()) {
-        tracing::warn!(broker = to, "messages are waiting for a route to a broker");
+        tracing::warn!(broker = to, "messages are waiting for a route to their destination broker");
     }
     sender::transmission_queue(storage, &name).ok()
 }

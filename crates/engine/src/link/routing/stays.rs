@@ -40,13 +40,13 @@ impl Stays {
     pub(crate) const fn reason(self) -> &'static str {
         match self {
             Self::Addressed => {
-                "they are addressed to this broker's queue, so only local consumers can receive them"
+                "the messages are addressed to this broker's queue, so only local consumers can receive them"
             }
             Self::OwnCopy => {
-                "a join or a subscription delivered them, and the brokers with consumers have their own copies"
+                "a join or a subscription delivered the messages, and the brokers with consumers have their own copies"
             }
-            Self::DeadLetter => "they are dead letters, which are not forwarded to other brokers",
-            Self::Local => "they are publications restricted to this broker",
+            Self::DeadLetter => "the messages are dead letters, which are not forwarded to other brokers",
+            Self::Local => "the messages are publications restricted to this broker",
         }
     }
 }

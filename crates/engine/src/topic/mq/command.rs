@@ -68,8 +68,8 @@ fn run_command(broker: &mut Broker, key: StoreKey, id: EventId) {
     let asked = Asked { queue: &queue, command: &command, message: &message, data: &data, event: &event };
     if user_of(&asked).is_empty() && broker.storage.state.knows_users() {
         // No entry that denies something to its sender would hold.
-        let text = "the command has no user, because it arrived through a join, as a dead event, or before the stream was \
-             created: send it directly to the stream's queue";
+        let text = "the command has no authenticated user, because it arrived through a join, as a dead event, or before the stream \
+             was created: send it directly to the stream's queue";
         return broker.dead_letter_from_queue(key, id, Code::NotAuthorized, text);
     }
     let outcome = queued::carry_out(broker, &asked);

@@ -44,7 +44,7 @@ pub(super) fn publication_of(
                 warned.say(
                     asked,
                     "a folder that is not valid XML",
-                    "it is passed only to queued publish/subscribe subscribers",
+                    "this part of the header is passed only to queued publish/subscribe subscribers",
                     fault,
                 );
             }
@@ -94,7 +94,7 @@ impl Mapped {
             ("usr", _) if ORDERS.iter().any(|order| name.starts_with(order)) => {
                 return Err((
                     "a broker command in a header",
-                    "set it as a property on a message sent to the topic",
+                    "set this value as a property on a message sent to the topic",
                 ));
             }
             ("usr", _) => {
@@ -138,7 +138,7 @@ impl Mapped {
             _ => {
                 return Err((
                     "an element outside usr",
-                    "it is passed only to queued publish/subscribe subscribers; move it to the usr folder",
+                    "the element is passed only to queued publish/subscribe subscribers; move it to the usr folder",
                 ));
             }
         }

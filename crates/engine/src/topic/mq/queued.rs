@@ -106,7 +106,7 @@ fn publish_queued(broker: &mut Broker, asked: &Asked<'_>, stream: &str, options:
     };
     let user = user_of(asked);
     if let Some(fault) = &asked.command.damage {
-        broker.warned.say(asked, "a damaged folder", "it and all later MQRFH2 folders are dropped", fault);
+        broker.warned.say(asked, "a damaged folder", "this and all later MQRFH2 folders are dropped", fault);
     }
     let report =
         broker.storage.state.reports_for(user, ReportOptions::default(), &message).unwrap_or_default();
@@ -186,7 +186,7 @@ fn register(
     {
         tracing::warn!(
             subscription = name,
-            "InformIfRet, Pers and NonPers are not enabled yet: upgrade all members of the cluster, and register again"
+            "InformIfRet, Pers and NonPers are not enabled yet: upgrade all members of the cluster, and register the subscription again"
         );
         (settings.marks_retained, settings.persistence) = (false, None);
     }
@@ -254,7 +254,7 @@ fn deregister(here: &mut Broker, asked: &Asked<'_>, stream: &str, options: Optio
     if asked.queue == CONTROL_QUEUE && asked.command.first("StreamName").is_none() && !others.is_empty() {
         tracing::warn!(
             queue = to,
-            "DeregAll names no stream: removing the queue's subscriptions from all streams"
+            "DeregAll specifies no stream: removing the queue's subscriptions from all streams"
         );
         ended.extend(others);
     }

@@ -346,7 +346,7 @@ pub(super) fn warn_of_earlier(state: &mut State) {
     if let Some(first) = earlier.first().filter(|_| count > state.topics.network.earlier) {
         tracing::warn!(
             count, first = %first.name, owner = ?first.owner,
-            "durable subscriptions from before subscriptions = \"network\" was set remain local, and may duplicate those on other \
+            "durable subscriptions created before subscriptions = \"network\" was set remain local, and may duplicate those on other \
              brokers: drain and delete them, then subscribe again"
         );
     }

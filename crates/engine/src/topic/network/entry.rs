@@ -68,7 +68,7 @@ fn was_outsider(state: &State, register: &Register) -> bool {
     if was_outsider && register.home != BrokerId(state.broker_id) {
         tracing::info!(
             subscription = %register.name, %filter,
-            "routing publications through the network subscription's home broker to preserve their order"
+            "routing publications through the broker that hosts the network subscription, to preserve their order"
         );
     }
     was_outsider

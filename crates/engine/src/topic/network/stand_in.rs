@@ -71,7 +71,9 @@ pub(super) fn restore(state: &mut State) {
     let Some(text) = state.said.get(&(STORED.0.to_owned(), STORED.1.to_owned())) else { return };
     match serde_json::from_str(text) {
         Ok(delegation) => state.topics.network.stand_in.delegation = Some(delegation),
-        Err(error) => tracing::error!(%error, "failed to parse the stored hub assignments"),
+        Err(error) => {
+            tracing::error!(%error, "failed to parse the stored hub assignments for network subscriptions")
+        }
     }
 }
 

@@ -96,7 +96,7 @@ pub(crate) fn check_same_broker(target: &Target, session: &Session) -> Result<()
             return Ok(());
         }
         let what = format!(
-            "the default HTTP port belongs to broker '{}', but {} is a different broker",
+            "the HTTP listener on the default port belongs to broker '{}', but {} is a different broker",
             session.broker,
             args.broker()
         );

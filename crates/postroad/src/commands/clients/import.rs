@@ -227,7 +227,9 @@ impl Tally {
     fn count(&mut self, Outcomes { first, last, outcome }: Outcomes) {
         let error = if let Outcome::Rejected { error } = &outcome { error.as_ref() } else { None };
         let code = error.and_then(|error| error.info.as_ref()?.get("reason")?.as_str()).unwrap_or_default();
-        let reason = error.and_then(|error| error.description.as_deref()).unwrap_or("the broker released it");
+        let reason = error
+            .and_then(|error| error.description.as_deref())
+            .unwrap_or("the broker released the message without storing it");
         for (_, Sent { line, bytes }) in self.open.extract_if(first..=last, |_, _| true) {
             self.open_bytes -= bytes;
             if matches!(outcome, Outcome::Accepted) {

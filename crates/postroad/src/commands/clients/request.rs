@@ -79,10 +79,12 @@ impl RequestArgs {
         let reason = match sent {
             Ok(outcome) => match outcome? {
                 Outcome::Accepted => None,
-                Outcome::Rejected { error } => {
-                    Some(error.and_then(|it| it.description).unwrap_or_else(|| "it was rejected".to_owned()))
-                }
-                _ => Some("the broker released it".to_owned()),
+                Outcome::Rejected { error } => Some(
+                    error
+                        .and_then(|it| it.description)
+                        .unwrap_or_else(|| "the broker rejected it".to_owned()),
+                ),
+                _ => Some("the broker released the message without storing it".to_owned()),
             },
             Err(_) => Some("timed out waiting for the broker's confirmation".to_owned()),
         };

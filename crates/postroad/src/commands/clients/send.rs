@@ -276,7 +276,7 @@ impl SendArgs {
             return Ok(());
         }
         let reason = tally.reason.as_ref().map_or_else(
-            || "the broker released them".to_owned(),
+            || "the broker released the messages without storing them".to_owned(),
             |error| error.description.clone().unwrap_or_else(|| error.condition.as_str().to_owned()),
         );
         let (all, refused) = (show::messages(tally.total()), tally.total() - tally.accepted);

@@ -198,7 +198,7 @@ pub(super) fn run() -> Result<(), Box<dyn Error>> {
         // Messages that are missing after this time show in the report.
         runtime.block_on(async { timeout(LONGEST, work).await.is_ok() })
     });
-    say("  killed        sent  confirmed   received   without confirmations")?;
+    say("  killed        sent  confirmed   received   confirmations paused")?;
     for _ in 0..KILLS {
         std::thread::sleep(WORK);
         clients.books().longest = Duration::ZERO;

@@ -51,7 +51,7 @@ pub(super) fn run() -> Result<(), Box<dyn Error>> {
         None => "The machine is simulated by a built-in client. Install mosquitto_pub to use it instead.",
     })?;
     say(match jms {
-        Some(_) => "The office runs a JMS program.\n",
+        Some(_) => "The office runs a JMS application.\n",
         None => {
             "The office runs a built-in client. To use a JMS client instead, install Java and add Qpid JMS to CLASSPATH.\n"
         }
@@ -73,7 +73,7 @@ pub(super) fn run() -> Result<(), Box<dyn Error>> {
         let show = async { tokio::try_join!(finished, watch(&line, (&folder, http), &mut broker, until)) };
         tokio::select! {
             shown = timeout(Duration::from_secs(END) + PATIENCE, show) => shown.map_err(|_| "timed out waiting for events")?,
-            read = read(&network, jms, &received) => read.and(Err("the office lost its connection to the broker".into())),
+            read = read(&network, jms, &received) => read.and(Err("the office application lost its connection to the broker".into())),
         }
     });
     drop((mosquitto, broker));

@@ -101,8 +101,8 @@ impl<'a> Mesh<'a> {
 
     async fn show(&self) -> Result<(), Box<dyn Error>> {
         let [direct, ..] = self.part("one message at a time", self.one_at_a_time(1, ALL_ROUTES)).await?;
-        let full = self.part("E reads nothing", self.fill_routes(MESSAGES + 1)).await?;
-        self.part("E reads everything", self.receive(MESSAGES)).await?;
+        let full = self.part("E is not consuming", self.fill_routes(MESSAGES + 1)).await?;
+        self.part("E consumes the backlog", self.receive(MESSAGES)).await?;
         self.line.set(Line::Cut);
         let cut = self.part("B-E is cut", self.one_at_a_time(2 * MESSAGES + 1, DETOURS)).await?;
         self.line.set(Line::Up);

@@ -110,7 +110,7 @@ pub(super) fn run() -> Result<(), Box<dyn Error>> {
         say(&format!("  {name:<10} amqp://127.0.0.1:{amqp}  http://127.0.0.1:{http}"))?;
     }
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    LocalSet::new().block_on(&runtime, stay(&sites, &line.ok_or("there is no link to cut")?))
+    LocalSet::new().block_on(&runtime, stay(&sites, &line.ok_or("there is no link to disconnect")?))
 }
 
 /// Lets the clients work, and cuts the link on request.

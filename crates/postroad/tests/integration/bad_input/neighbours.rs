@@ -202,7 +202,7 @@ pub(crate) fn ends_the_link(said: &str, act: impl FnOnce(&mut Neighbour)) {
 
 #[test]
 fn a_neighbour_that_passes_messages_off_as_those_of_others_is_cut_off() {
-    ends_the_link("does not end with the sending peer", |neighbour| {
+    ends_the_link("does not end with the peer that sent it", |neighbour| {
         neighbour.attach();
         neighbour.send(0, 1, &ID);
         neighbour.is_accepted();
@@ -232,7 +232,7 @@ fn a_neighbour_can_not_take_the_place_of_messages_that_are_yet_to_come() {
     // The first message could have come back. The second one is not there yet.
     let letters = ask(&broker, &["dlq", "list"]);
     assert!(letters.contains("FORGED_ORIGIN"), "{letters}");
-    let said = "message 2 of 'q' as the origin";
+    let said = "originated here as event 2 of 'q'";
     let shown = shown(&broker);
     assert!(shown.contains("running") && shown.contains(said), "{shown}");
     is_in_status(&broker, said);
@@ -241,7 +241,7 @@ fn a_neighbour_can_not_take_the_place_of_messages_that_are_yet_to_come() {
 
 #[test]
 fn a_neighbour_that_speaks_nonsense_is_cut_off() {
-    ends_the_link("a delivery tag from the peer is not a number", |neighbour| {
+    ends_the_link("a delivery tag from the peer is not a valid sequence number", |neighbour| {
         neighbour.attach();
         neighbour.0.put_payload(0, &transfer(0, 0), &text("no number"));
     });

@@ -34,7 +34,7 @@ fn an_operators_change_survives_the_restart() {
     );
     assert!(altered.contains(&expected), "{altered}");
     let deleted = notes(&broker, &["join", "delete", "orders->jobs"]);
-    assert!(deleted.contains("the configuration file still defines it (line 17)"), "{deleted}");
+    assert!(deleted.contains("the configuration file still defines this object (line 17)"), "{deleted}");
     broker.restart();
     assert_eq!(broker.json(&["queue", "show", "jobs"])["max_delivery_attempts"], 3);
     assert!(broker.refuses(&["join", "show", "orders->jobs"]).contains("[JOIN_NOT_FOUND]"));

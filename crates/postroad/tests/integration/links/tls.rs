@@ -144,7 +144,7 @@ async fn a_neighbour_that_is_not_trusted_stands_in_the_list_with_the_reason() {
     // Where nobody speaks TLS.
     let mut plain = Encrypted::new("A", &ours, &link(&b.node.url().replace("amqp:", "amqps:")));
     plain.node.start();
-    plain.node.wait_for("speaks no TLS");
+    plain.node.wait_for("does not use TLS");
     proves("TLS-4");
 }
 

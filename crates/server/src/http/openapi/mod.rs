@@ -31,7 +31,7 @@ fn document() -> Value {
     for route in paths().iter().filter(|route| !route.path.contains("{*")) {
         all[&route.path][route.method.to_lowercase()] = operation(route, &mut types);
     }
-    let refusal = json!({ "description": "An error", "content": as_json(&types.of::<Problem>()) });
+    let refusal = json!({ "description": "An error response", "content": as_json(&types.of::<Problem>()) });
     json!({
         "openapi": "3.1.0",
         "info": {
@@ -84,7 +84,7 @@ fn operation(route: &Path, types: &mut Types) -> Value {
         "x-right": route.right,
         "parameters": names.chain(query).collect::<Vec<_>>(),
         "responses": {
-            "2XX": { "description": "Done", "content": content },
+            "2XX": { "description": "Success", "content": content },
             "default": { "$ref": "#/components/responses/Refusal" },
         },
     });

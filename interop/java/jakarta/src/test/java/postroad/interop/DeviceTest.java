@@ -117,7 +117,7 @@ class DeviceTest extends JmsTest {
         Process running = demo.start();
         String said = new String(running.getInputStream().readAllBytes(), UTF_8);
         assertEquals(0, running.waitFor(), said);
-        for (String part : List.of("is simulated with mosquitto_pub.", "The office runs a JMS program.", ": 0 missing, 0 duplicated, 0 out of order")) {
+        for (String part : List.of("is simulated with mosquitto_pub.", "The office runs a JMS application.", ": 0 missing, 0 duplicated, 0 out of order")) {
             assertTrue(said.contains(part), said);
         }
         Spec.proves("MQTT-6");
