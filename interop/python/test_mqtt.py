@@ -1,5 +1,6 @@
 """Devices that speak MQTT, and programs that speak AMQP, on the same names (docs/behaviour/mqtt.md)."""
 
+import socket
 import subprocess
 import threading
 
@@ -181,3 +182,11 @@ def test_a_bridge_does_not_get_its_own_messages_back(broker):
     other.publish("loop/a", "foreign", retain=True)
     message = bridge.receive()
     assert (message.payload, message.retain) == (b"foreign", True)
+
+
+def test_a_client_that_never_logs_in_is_logged_as_a_login_timeout(make_broker):
+    broker = make_broker('[limits]\nlogin_timeout = "1s"')
+    with socket.create_connection(("127.0.0.1", broker.mqtt_port), timeout=60) as line:
+        assert line.recv(1) == b""
+    eventually(lambda: "login timed out" in broker.tail())
+    assert "keep-alive" not in broker.tail()

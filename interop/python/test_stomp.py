@@ -210,6 +210,13 @@ def test_bad_frames_and_silence_end_a_connection(broker):
         assert said in said_to(broker, sent)
 
 
+def test_a_client_that_never_logs_in_is_told_that_the_login_timed_out(make_broker):
+    broker = make_broker('[limits]\nlogin_timeout = "1s"')
+    said = said_to(broker, b"CONN")
+    assert b"message:login timed out" in said and b"heart-beat" not in said
+    eventually(lambda: "did not send CONNECT within login_timeout" in broker.tail())
+
+
 @pytest.mark.parametrize("path", ["/ws", "/stomp"])
 def test_a_websocket_without_a_subprotocol_speaks_stomp(broker, path):
     with socket.create_connection(("127.0.0.1", broker.http_port), timeout=60) as line:

@@ -422,7 +422,11 @@ impl ProtocolAdapter for Adapter {
             return;
         }
         let (peer, client) = (&self.peer_address, &self.client);
-        tracing::info!(%peer, %client, "client keep-alive timeout");
+        if self.stage.is_known() {
+            tracing::info!(%peer, %client, "client keep-alive timeout");
+        } else {
+            tracing::info!(%peer, "login timed out: the MQTT client did not log in within login_timeout");
+        }
         self.say_goodbye(reason::KEEP_ALIVE_TIMEOUT, None);
         self.leave(commands);
     }

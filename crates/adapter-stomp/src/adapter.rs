@@ -415,12 +415,13 @@ impl ProtocolAdapter for Adapter {
         self.pause.take_if(|pause| *pause.until.get_or_insert(now_ms + PAUSE_MS) <= now_ms);
         if self.beats.patience.is_some_and(|patience| self.beats.heard.saturating_add(patience) <= now_ms) {
             if !self.is_clogged() && !matches!(self.stage, Stage::LoggingIn(_) | Stage::Opening) {
-                return self.fail(
-                    "no heart-beat",
-                    "nothing was received within twice the negotiated interval",
-                    None,
-                    commands,
-                );
+                let (what, text) = match self.stage {
+                    Stage::Fresh => {
+                        ("login timed out", "the client did not send CONNECT within login_timeout")
+                    }
+                    _ => ("no heart-beat", "nothing was received within twice the negotiated interval"),
+                };
+                return self.fail(what, text, None, commands);
             }
             // Time in which nothing is read does not count.
             self.beats.heard = now_ms;
