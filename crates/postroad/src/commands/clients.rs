@@ -98,7 +98,7 @@ pub(crate) enum ClientCommand {
     /// Run a load test, and measure throughput, latency and the broker's CPU time
     ///
     /// With --rate, latency is measured from the time at which each message was due, which avoids coordinated omission. Without
-    /// --rate, each producer keeps its window full.
+    /// --rate, each producer keeps its window full. Another application's message on the queue ends the run.
     ///
     /// Examples:
     ///   postroad bench --producers 2 --consumers 2 --duration 10s

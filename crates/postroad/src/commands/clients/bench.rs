@@ -1,5 +1,6 @@
 //! `bench`: a broker under load.
 
+mod check;
 mod consumer;
 mod idle;
 mod payload;
@@ -9,18 +10,20 @@ mod producer;
 mod report;
 mod tally;
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use clap::Args;
 use postroad_client::Client;
-use tokio::task::{JoinSet, LocalSet};
+use tokio::signal::ctrl_c;
+use tokio::task::{JoinHandle, JoinSet, LocalSet, spawn_blocking};
 
 use super::connect::ConnectArgs;
-use super::failure::{Failure, failed, usage};
+use super::failure::{Failure, failed};
 use super::{parse, runtime};
 use consumer::Consumer;
-use plan::{Plan, Shape};
+use plan::{Plan, Shape, Stage};
+use process::{Usage, Watch};
 use producer::Producer;
 use tally::Tally;
 
@@ -73,6 +76,9 @@ pub(crate) struct BenchArgs {
     /// Number of durable subscriptions without a consumer to create on the topic first.
     #[arg(long, value_name = "N", default_value_t = 0, requires = "topic")]
     subscriptions: u32,
+    /// Do not delete those subscriptions after the run.
+    #[arg(long, requires = "subscriptions")]
+    keep_subscriptions: bool,
     /// Give each of those subscriptions its own filter: ADDRESS/NUMBER/#.
     #[arg(long, requires = "subscriptions")]
     wildcards: bool,
@@ -113,56 +119,64 @@ pub(crate) struct BenchArgs {
     json: bool,
     #[command(flatten)]
     connect: ConnectArgs,
+    /// The prefix of all client ids. It is fixed for the run, because only its owner can delete a subscription.
+    #[arg(skip)]
+    container_prefix: OnceLock<String>,
 }
 
 impl BenchArgs {
     pub(super) fn run(self) -> Result<(), Failure> {
-        let shape = self.shape()?;
-        let plan = Arc::new(Plan::new(shape, self.threads));
-        let args = Arc::new(self);
-        let watch = process::Watch::new(args.pid)?;
-        let workers: Vec<_> = (0..args.threads)
-            .map(|worker| {
-                let (args, plan) = (Arc::clone(&args), Arc::clone(&plan));
-                std::thread::spawn(move || args.work(worker, &plan))
-            })
-            .collect();
-        // A run with missing messages never becomes complete.
-        let usage = runtime()?
-            .block_on(watch.over(&plan, || workers.iter().all(std::thread::JoinHandle::is_finished)));
-        let mut results = Vec::new();
-        for worker in workers {
-            let done = worker.join();
-            results.push(
-                done.map_err(|_| failed("a load generator thread failed", "report this as a bug")).flatten(),
-            );
-        }
-        report::report(&args, &merge(results)?, &usage)
-    }
-
-    fn shape(&self) -> Result<Shape, Failure> {
-        if self.producers == 0 && self.consumers == 0 && self.idle == 0 {
-            return Err(usage(
-                "no producers or consumers to run",
-                "set --producers or --consumers to at least 1",
-            ));
-        }
-        if self.producers == 0 && self.messages.is_some() {
-            return Err(usage("--messages requires at least one producer", "set --producers to at least 1"));
-        }
-        if self.rate.is_some_and(|rate| !rate.is_finite() || rate <= 0.0) {
-            return Err(usage("the rate can't be 0", "set --rate to a value above 0"));
-        }
-        if self.size < payload::STAMP_LEN {
-            let what = format!("a body of {} bytes is too small to contain the timestamp", self.size);
-            return Err(usage(what, "set --size to at least 16"));
-        }
-        Ok(Shape {
+        check::options(&self)?;
+        let shape = Shape {
             producers: self.producers,
             copies: self.copies(),
             warmup: self.warmup(),
             duration: self.duration(),
-        })
+        };
+        let plan = Arc::new(Plan::new(shape, self.threads));
+        let args = Arc::new(self);
+        let watch = Watch::new(args.pid)?;
+        let (tally, usage) = LocalSet::new().block_on(&runtime()?, async {
+            let needs_cleanup = args.subscriptions > 0 && !args.keep_subscriptions;
+            let result = tokio::select! {
+                result = args.measure(&plan, &watch) => result,
+                Ok(()) = ctrl_c(), if needs_cleanup => {
+                    plan.abort();
+                    Err(Failure::failed("interrupted"))
+                }
+            };
+            if needs_cleanup && plan.has_subscriptions() {
+                idle::unsubscribe(&args, &plan).await;
+            }
+            result
+        })?;
+        report::report(&args, &tally, &usage)
+    }
+
+    /// Creates the subscriptions, and runs the load threads to their end.
+    async fn measure(self: &Arc<Self>, plan: &Arc<Plan>, watch: &Watch) -> Result<(Tally, Usage), Failure> {
+        idle::subscribe(self, plan).await?;
+        let workers: Vec<_> = (0..self.threads)
+            .map(|worker| {
+                let (args, plan) = (Arc::clone(self), Arc::clone(plan));
+                spawn_blocking(move || args.work(worker, &plan))
+            })
+            .collect();
+        // A run with missing messages never becomes complete.
+        let usage = watch.over(plan, || workers.iter().all(JoinHandle::is_finished)).await;
+        let mut results = Vec::new();
+        for worker in workers {
+            let done = worker.await;
+            results.push(
+                done.map_err(|_| failed("a load generator thread failed", "report this as a bug")).flatten(),
+            );
+        }
+        Ok((merge(results)?, usage))
+    }
+
+    /// Whether each consumer has its own subscription, and so takes no messages from other applications.
+    fn has_private_copies(&self) -> bool {
+        self.topic && self.shared.is_none() && !self.address.contains("::")
     }
 
     /// How many consumers get each message.
@@ -204,29 +218,36 @@ impl BenchArgs {
         let mine = |number: &u32| number % self.threads == worker;
         let (mut consumers, mut producers) = (Vec::new(), Vec::new());
         let idle = idle::connect(self, (0..self.idle).filter(mine)).await?;
-        idle::subscribe(self, (0..self.subscriptions).filter(mine)).await?;
+        let mut clients = Vec::new();
         for number in (0..self.consumers).filter(mine) {
-            consumers.push(Consumer::attach(self, number).await?);
+            let client = self.client("consumer", number).await?;
+            consumer::probe(self, &client, number).await?;
+            clients.push((client, number));
         }
-        plan.wait_for_consumers().await?;
+        plan.wait_for_threads(Stage::Probed).await?;
+        for (client, number) in clients {
+            consumers.push(Consumer::attach(self, client, number).await?);
+        }
+        plan.wait_for_threads(Stage::ConsumersAttached).await?;
         for number in (0..self.producers).filter(mine) {
-            producers.push(Producer::attach(self, number).await?);
+            producers.push(Producer::attach(self, plan, number).await?);
         }
         plan.start().await?;
         let mut tasks = JoinSet::new();
         for consumer in consumers {
             tasks.spawn_local(consumer.run(Arc::clone(plan)));
         }
-        for producer in producers {
-            tasks.spawn_local(producer.run(Arc::clone(plan)));
+        for (producer, work) in producers {
+            tasks.spawn_local(producer.run(work));
         }
-        let mut tally = Tally::default();
+        // A failure must not cancel the other consumers: without a detach, their prefetched messages count as failed deliveries.
+        let mut results = Vec::new();
         while let Some(done) = tasks.join_next().await {
-            let done = done.map_err(|_| failed("a load generator task failed", "report this as a bug"))?;
-            tally.merge(&done?);
+            results.push(done.map_err(|_| failed("a load generator task failed", "report this as a bug"))?);
         }
+        let tally = merge(results)?;
         if self.producers == 0 {
-            plan.wait_for_end().await;
+            plan.sleep_until(plan.measured_instants().1).await;
         }
         idle::close(idle).await;
         Ok(tally)
@@ -237,7 +258,8 @@ impl BenchArgs {
         options.excess_credit = self.excess_credit;
         // On a long line the session's window would be used up before the credit is.
         options.incoming_window = options.incoming_window.max(self.credit.saturating_mul(2));
-        options.container_id = format!("{}-{role}-{number}", options.container_id);
+        let prefix = self.container_prefix.get_or_init(|| options.container_id.clone());
+        options.container_id = format!("{prefix}-{role}-{number}");
         self.connect.connect_direct(options).await
     }
 

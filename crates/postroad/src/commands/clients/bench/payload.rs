@@ -1,11 +1,19 @@
 //! The messages: all alike but for a stamp at the very end, which says in which run and when they were due.
 
+use std::hash::{BuildHasher, RandomState};
+
 use bytes::{BufMut, Bytes, BytesMut};
 use postroad_client::codec::Encode;
 use postroad_client::codec::message::{Body, Header, Message, Properties};
 
 /// Run (8 bytes) and time (8 bytes, nanoseconds since the start).
 pub(super) const STAMP_LEN: usize = 16;
+
+/// The upper half of every run id, which distinguishes benchmark messages from those of applications.
+const MARKER: [u8; 4] = *b"\xB7PRb";
+
+/// The byte that fills a body up to its stamp.
+const FILLER: u8 = b'x';
 
 /// How many stamps share one allocation.
 const STAMPS: usize = 1024;
@@ -28,7 +36,7 @@ impl Template {
                 header: Some(Header { durable, ..Header::default() }),
                 properties: (groups > 0)
                     .then(|| Properties { group_id: Some(format!("g{group}")), ..Properties::default() }),
-                body: Body::Data(vec![vec![b'x'; size.max(STAMP_LEN)].into()]),
+                body: Body::Data(vec![vec![FILLER; size.max(STAMP_LEN)].into()]),
                 ..Message::default()
             };
             let whole = message.to_bytes();
@@ -52,6 +60,19 @@ impl Template {
 /// Bytes of a message with a body of `size` bytes, as it is sent.
 pub(super) fn encoded_len(size: usize) -> usize {
     Template::new(0, size, true, 0).heads[0].len() + STAMP_LEN
+}
+
+/// An id that differs from those of earlier and concurrent runs.
+pub(super) fn new_run_id() -> u64 {
+    let random = RandomState::new().hash_one(std::process::id());
+    (u64::from(u32::from_be_bytes(MARKER)) << 32) | (random >> 32)
+}
+
+/// Whether any run of the benchmark has sent this message.
+pub(super) fn is_benchmark(payload: &[u8]) -> bool {
+    let Some((head, stamp)) = payload.split_last_chunk::<STAMP_LEN>() else { return false };
+    // Releases before 0.5 write no marker. Their stamp follows the filler, and the highest byte of its time is 0.
+    stamp.starts_with(&MARKER) || (head.ends_with(&[FILLER; 16]) && stamp[8] == 0)
 }
 
 /// When a message of this run was due; `None` for any other message.

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use tokio::sync::Notify;
 
 use super::super::failure::Failure;
+use super::payload;
 
 /// The clients that take part, and the time.
 #[derive(Clone, Debug)]
@@ -18,6 +19,14 @@ pub(super) struct Shape {
     pub(super) duration: Duration,
 }
 
+/// The setup steps, in order. All threads complete one before any begins the next.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Stage {
+    Probed = 1,
+    ConsumersAttached,
+    ProducersAttached,
+}
+
 /// One run.
 #[derive(Debug)]
 pub(super) struct Plan {
@@ -25,8 +34,9 @@ pub(super) struct Plan {
     threads: u32,
     /// Distinguishes this run's messages from older ones.
     pub(super) run: u64,
-    consumers_ready: AtomicU32,
-    ready: AtomicU32,
+    /// Completed stages, summed over all threads.
+    stages: AtomicU32,
+    subscribed: AtomicBool,
     began: OnceLock<Instant>,
     aborted: AtomicBool,
     changed: Notify,
@@ -42,14 +52,12 @@ const RUN_UP: Duration = Duration::from_millis(50);
 
 impl Plan {
     pub(super) fn new(shape: Shape, threads: u32) -> Self {
-        let now = std::time::UNIX_EPOCH.elapsed().unwrap_or_default();
         Self {
             shape,
             threads,
-            run: u64::try_from(now.as_nanos()).unwrap_or(u64::MAX)
-                ^ u64::from(std::process::id()).rotate_left(48),
-            consumers_ready: AtomicU32::new(0),
-            ready: AtomicU32::new(0),
+            run: payload::new_run_id(),
+            stages: AtomicU32::new(0),
+            subscribed: AtomicBool::new(false),
             began: OnceLock::new(),
             aborted: AtomicBool::new(false),
             changed: Notify::new(),
@@ -69,18 +77,30 @@ impl Plan {
         self.aborted.load(Ordering::SeqCst)
     }
 
-    /// Waits until all threads have attached their consumers.
-    pub(super) async fn wait_for_consumers(&self) -> Result<(), Failure> {
-        self.consumers_ready.fetch_add(1, Ordering::SeqCst);
+    /// Waits until the run has failed.
+    pub(super) async fn aborted(&self) {
+        let _ = self.until(|| false).await;
+    }
+
+    pub(super) fn mark_subscribed(&self) {
+        self.subscribed.store(true, Ordering::SeqCst);
+    }
+
+    /// Whether the broker may hold durable subscriptions of this run.
+    pub(super) fn has_subscriptions(&self) -> bool {
+        self.subscribed.load(Ordering::SeqCst)
+    }
+
+    /// Waits until all threads have completed `stage`.
+    pub(super) async fn wait_for_threads(&self, stage: Stage) -> Result<(), Failure> {
+        self.stages.fetch_add(1, Ordering::SeqCst);
         self.changed.notify_waiters();
-        self.until(|| self.consumers_ready.load(Ordering::SeqCst) == self.threads).await
+        self.until(|| self.stages.load(Ordering::SeqCst) >= stage as u32 * self.threads).await
     }
 
     /// Waits until all threads have attached everything; then time runs.
     pub(super) async fn start(&self) -> Result<(), Failure> {
-        self.ready.fetch_add(1, Ordering::SeqCst);
-        self.changed.notify_waiters();
-        self.until(|| self.ready.load(Ordering::SeqCst) == self.threads).await?;
+        self.wait_for_threads(Stage::ProducersAttached).await?;
         self.began.get_or_init(|| Instant::now() + RUN_UP);
         self.changed.notify_waiters();
         Ok(())
@@ -107,11 +127,9 @@ impl Plan {
         }
     }
 
-    /// Waits until the measured time is over, or the run has failed.
-    pub(super) async fn wait_for_end(&self) {
-        let (_, to) = self.measured_instants();
-        let failed = self.until(|| false);
-        let _ = tokio::time::timeout_at(to.into(), failed).await;
+    /// Waits until `moment`, or until the run has failed.
+    pub(super) async fn sleep_until(&self, moment: Instant) {
+        let _ = tokio::time::timeout_at(moment.into(), self.aborted()).await;
     }
 
     pub(super) fn start_time(&self) -> Instant {

@@ -70,7 +70,7 @@ impl Watch {
         }
         let attached = self.pid.and_then(memory);
         let (from, to) = plan.measured_instants();
-        sleep_until(from.into()).await;
+        plan.sleep_until(from).await;
         let (start, before) = (Instant::now(), self.read());
         let mut shown = plan.progress();
         let mut look = start;

@@ -9,7 +9,7 @@ use postroad_client::codec::state::Outcome;
 use postroad_client::{Client, NodeKind, Outcomes, Sender, SenderOptions};
 use tokio::time::{sleep_until, timeout};
 
-use super::super::failure::Failure;
+use super::super::failure::{Failure, failed};
 use super::BenchArgs;
 use super::payload::Template;
 use super::plan::Plan;
@@ -23,6 +23,12 @@ const PATIENCE: Duration = Duration::from_secs(10);
 
 /// How often a producer that is too far ahead looks whether it still is.
 const LOOK: Duration = Duration::from_millis(1);
+
+/// The highest scheduled rate. Times have a resolution of one nanosecond.
+const MAX_RATE: f64 = 1e9;
+
+/// The maximum number of distinct waiting times that are recorded for unsent messages, which can number billions.
+const UNSENT_SAMPLES: u64 = 10_000;
 
 /// The runtime's clock has a tick of a millisecond: what is left of a wait after this is waited for awake.
 const TICK: Duration = Duration::from_millis(2);
@@ -44,7 +50,6 @@ pub(super) struct Producer {
     client: Client,
     sender: Sender,
     args: Arc<BenchArgs>,
-    number: u32,
 }
 
 /// When the deliveries without an outcome were due.
@@ -71,7 +76,8 @@ impl Unconfirmed {
 }
 
 /// A producer at work.
-struct Work {
+#[derive(Debug)]
+pub(super) struct Work {
     plan: Arc<Plan>,
     template: Template,
     unconfirmed: Unconfirmed,
@@ -86,7 +92,12 @@ struct Work {
 }
 
 impl Producer {
-    pub(super) async fn attach(args: &Arc<BenchArgs>, number: u32) -> Result<Self, Failure> {
+    /// Attaches, and prepares the messages before the clock starts.
+    pub(super) async fn attach(
+        args: &Arc<BenchArgs>,
+        plan: &Arc<Plan>,
+        number: u32,
+    ) -> Result<(Self, Work), Failure> {
         let client = args.client("producer", number).await?;
         let settle_mode =
             if args.presettled { SenderSettleMode::Settled } else { SenderSettleMode::Unsettled };
@@ -96,13 +107,39 @@ impl Producer {
             settle_mode,
             ..SenderOptions::default()
         };
-        let sender = client.sender(&args.address_for(number), options).await?;
-        Ok(Self { client, sender, args: Arc::clone(args), number })
+        let address = args.address_for(number);
+        let sender = client.sender(&address, options).await?;
+        if let Some(limit) = sender.max_message_size().filter(|limit| args.size as u64 >= *limit) {
+            let what = format!(
+                "a message with a body of {} bytes exceeds the limit of {limit} bytes for '{address}'",
+                args.size
+            );
+            return Err(failed(what, "reduce --size, or raise max_message_size on the broker"));
+        }
+        let work = Work {
+            template: Template::new(plan.run, args.size, !args.non_persistent, args.groups),
+            plan: Arc::clone(plan),
+            unconfirmed: Unconfirmed::default(),
+            tally: Tally::default(),
+            schedule: args.rate.map(|rate| {
+                let gap = 1e9 / rate.min(MAX_RATE);
+                (gap * f64::from(args.producers), gap * f64::from(number))
+            }),
+            presettled: args.presettled,
+            left: args.share(number),
+            ahead: args.ahead.unwrap_or(u64::MAX),
+        };
+        Ok((Self { client, sender, args: Arc::clone(args) }, work))
     }
 
     /// Sends until the measured time is over, then waits for what is not confirmed.
-    pub(super) async fn run(self, plan: Arc<Plan>) -> Result<Tally, Failure> {
-        let result = self.produce(&plan).await;
+    pub(super) async fn run(self, work: Work) -> Result<Tally, Failure> {
+        let plan = Arc::clone(&work.plan);
+        let result = tokio::select! {
+            biased;
+            result = self.produce(&plan, work) => result,
+            () = plan.aborted() => Err(Failure::silent()),
+        };
         plan.producer_done();
         match result {
             Ok(tally) => {
@@ -116,23 +153,9 @@ impl Producer {
         }
     }
 
-    async fn produce(&self, plan: &Arc<Plan>) -> Result<Tally, Failure> {
-        let args = &self.args;
-        let mut work = Work {
-            template: Template::new(plan.run, args.size, !args.non_persistent, args.groups),
-            plan: Arc::clone(plan),
-            unconfirmed: Unconfirmed::default(),
-            tally: Tally::default(),
-            schedule: args.rate.map(|rate| {
-                let gap = 1e9 / rate;
-                (gap * f64::from(args.producers), gap * f64::from(self.number))
-            }),
-            presettled: args.presettled,
-            left: args.share(self.number),
-            ahead: args.ahead.unwrap_or(u64::MAX),
-        };
+    async fn produce(&self, plan: &Plan, mut work: Work) -> Result<Tally, Failure> {
         sleep_until(plan.start_time().into()).await;
-        if let Some(size) = args.transaction {
+        if let Some(size) = self.args.transaction {
             self.transact(&mut work, size.into()).await?;
             return Ok(work.tally);
         }
@@ -141,10 +164,15 @@ impl Producer {
             work.burst(&self.sender)?;
             self.pause(&mut work).await?;
         }
+        if work.schedule.is_some() {
+            // Messages can become due during the last pause.
+            work.burst(&self.sender)?;
+        }
         while self.sender.open() > 0 {
             let Ok(outcomes) = timeout(PATIENCE, self.sender.outcomes()).await else { break };
             work.confirmed(&outcomes?);
         }
+        work.record_outstanding(self.args.copies());
         self.sender.flush().await?;
         Ok(work.tally)
     }
@@ -219,11 +247,45 @@ impl Producer {
 impl Work {
     /// When the next message is due; `None` when it may go at any time.
     fn next_due(&self) -> Option<u64> {
+        self.due(self.tally.sent_in_all)
+    }
+
+    /// The scheduled time of this producer's message `index`.
+    fn due(&self, index: u64) -> Option<u64> {
         let (gap, first) = self.schedule?;
         #[expect(clippy::cast_precision_loss, reason = "a count below 2^53 is exact")]
-        let due = first + gap * self.tally.sent_in_all as f64;
+        let due = first + gap * index as f64;
         #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "a time of a run")]
         Some(due as u64)
+    }
+
+    /// The number of messages that are scheduled before `time`; 0 without a rate.
+    #[expect(
+        clippy::cast_precision_loss,
+        clippy::cast_possible_truncation,
+        clippy::cast_sign_loss,
+        reason = "a time of a run"
+    )]
+    fn due_before(&self, time: u64) -> u64 {
+        self.schedule.map_or(0, |(gap, first)| ((time as f64 - first) / gap).ceil().max(0.0) as u64)
+    }
+
+    /// Records the waiting time of unconfirmed and unsent messages, so that the percentiles show a stall at the end of the run.
+    fn record_outstanding(&mut self, copies: u64) {
+        let now = self.plan.now();
+        let (from, to) = self.plan.measured();
+        for due in self.unconfirmed.due.iter().flatten().filter(|due| (from..to).contains(*due)) {
+            self.tally.record_confirm(now.saturating_sub(*due));
+        }
+        let mut next = self.due_before(from).max(self.tally.sent_in_all);
+        let end = self.due_before(to).min(self.tally.sent_in_all.saturating_add(self.left));
+        let step = end.saturating_sub(next).div_ceil(UNSENT_SAMPLES);
+        while next < end {
+            let count = step.min(end - next);
+            let waited = now.saturating_sub(self.due(next + count / 2).unwrap_or(now));
+            self.tally.record_unsent(count, waited, copies, !self.presettled);
+            next += count;
+        }
     }
 
     /// Sends what is due and has room, not too much at once.
@@ -232,9 +294,10 @@ impl Work {
             self.confirmed(&outcomes);
         }
         let (now, mut count) = (self.plan.now(), 0);
+        let latest = now.min(self.plan.measured().1 - 1);
         for _ in 0..u64::from(BURST).min(self.left).min(self.room_ahead()) {
             let due = self.next_due().unwrap_or(now);
-            if due > now || sender.try_send(&self.template.stamped(due), self.presettled)?.is_none() {
+            if due > latest || sender.try_send(&self.template.stamped(due), self.presettled)?.is_none() {
                 break;
             }
             count += 1;

@@ -86,6 +86,7 @@ impl<'a> Figures<'a> {
             "sent_per_second": self.rate(self.tally.sent),
             "received_per_second": self.rate(self.tally.received),
             "refused": self.tally.refused, "missing": self.missing, "of_older_runs": self.tally.strange,
+            "of_other_applications": self.tally.foreign, "unsent": self.tally.unsent,
             "latency_us": percentiles(&self.tally.latency), "confirm_us": percentiles(&self.tally.confirm),
             "broker_cpu_us_per_message": self.cpu_per_message(self.usage.broker),
             "broker_cores": self.cores(self.usage.broker),
@@ -138,6 +139,16 @@ impl<'a> Figures<'a> {
         if let (Some(before), Some(after)) = (self.usage.memory.before, self.usage.memory.after) {
             let mib = |bytes: u64| real(bytes) / f64::from(1 << 20);
             writeln!(out, "  memory    {:>10.1} MiB before, {:.1} MiB at the end", mib(before), mib(after))?;
+        }
+        if self.tally.unsent > 0 {
+            writeln!(
+                out,
+                "  {} messages were due but not sent; the percentiles include their waiting time",
+                self.tally.unsent
+            )?;
+        }
+        if self.tally.foreign > 0 {
+            writeln!(out, "  also received {} publications of other applications", self.tally.foreign)?;
         }
         if self.tally.strange > 0 {
             writeln!(out, "  also received {} messages from earlier runs", self.tally.strange)?;

@@ -18,6 +18,10 @@ pub(super) struct Tally {
     pub(super) refused: u64,
     /// Messages of older runs.
     pub(super) strange: u64,
+    /// Copies of other applications' publications.
+    pub(super) foreign: u64,
+    /// Messages that were due within the measured time, and were never sent.
+    pub(super) unsent: u64,
     /// When the last confirm came, and the last message, in nanoseconds since the start.
     pub(super) last_confirm: u64,
     pub(super) last_receipt: u64,
@@ -37,6 +41,8 @@ impl Default for Tally {
             received_in_all: 0,
             refused: 0,
             strange: 0,
+            foreign: 0,
+            unsent: 0,
             last_confirm: 0,
             last_receipt: 0,
             latency: histogram(),
@@ -53,10 +59,23 @@ impl Tally {
         self.received_in_all += other.received_in_all;
         self.refused += other.refused;
         self.strange += other.strange;
+        self.foreign += other.foreign;
+        self.unsent += other.unsent;
         self.last_confirm = self.last_confirm.max(other.last_confirm);
         self.last_receipt = self.last_receipt.max(other.last_receipt);
         self.latency.add(&other.latency).expect("all histograms have the same bounds");
         self.confirm.add(&other.confirm).expect("all histograms have the same bounds");
+    }
+
+    /// Counts unsent messages. Their waiting time is a lower bound for each of their `copies` deliveries, and for their confirms.
+    pub(super) fn record_unsent(&mut self, count: u64, waited: u64, copies: u64, has_confirms: bool) {
+        self.unsent += count;
+        if copies > 0 {
+            self.latency.saturating_record_n(waited, count.saturating_mul(copies));
+        }
+        if has_confirms {
+            self.confirm.saturating_record_n(waited, count);
+        }
     }
 
     pub(super) fn record_latency(&mut self, nanos: u64) {
