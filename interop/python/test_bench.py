@@ -68,16 +68,16 @@ def test_a_run_that_sends_all_messages_has_none_unsent(broker):
 
 
 @pytest.mark.parametrize("options", ["", "--wildcards --threads 2"])
-def test_subscriptions_are_deleted_unless_they_are_kept(open_broker, options):
+def test_subscriptions_are_deleted_on_request(open_broker, options):
     options += " --topic --address news --subscriptions 70 --messages 3"
-    assert bench(open_broker, options).stderr == ""
+    assert bench(open_broker, f"{options} --delete-subscriptions").stderr == ""
     assert subscriptions(open_broker) == []
-    report(open_broker, f"{options} --keep-subscriptions")
+    report(open_broker, options)
     assert len(subscriptions(open_broker)) == 70
 
 
 def test_subscriptions_are_deleted_after_a_failure_and_an_interrupt(open_broker):
-    options = "--topic --address news --subscriptions 2 --consumers 0"
+    options = "--topic --address news --subscriptions 2 --delete-subscriptions --consumers 0"
     assert bench(open_broker, f"{options} --size 200000000").returncode == 1
     assert subscriptions(open_broker) == []
     with running(open_broker, f"{options} --rate 10 --duration 1h") as process:

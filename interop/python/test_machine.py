@@ -129,7 +129,7 @@ def test_a_start_after_a_crash_needs_no_more_memory_than_the_broker_had(broker):
         with open(f"/proc/{broker.process.pid}/status") as status:
             return int(next(line for line in status if line.startswith("VmHWM")).split()[1])
 
-    broker.cli("bench", "--topic", "--address", "t", "--subscriptions", "100", "--keep-subscriptions", "--consumers", "0", "--messages", "1")
+    broker.cli("bench", "--topic", "--address", "t", "--subscriptions", "100", "--consumers", "0", "--messages", "1")
     assert broker.cli("publish", "t", "x", "-n", "1500").returncode == 0
     running = peak()
     broker.restart()

@@ -61,7 +61,7 @@ impl Importer<'_> {
             let block = children(entry).find(|child| tag(*child) == "pendingMessageLimitStrategy");
             if topics.is_empty() && !entry.has_attribute("topic") {
                 block.into_iter().for_each(|it| {
-                    self.reading.whole(it, Fate::Needless, "this setting applies only to topics")
+                    self.reading.whole(it, Fate::Needless, "this setting applies only to topics");
                 });
                 continue;
             }

@@ -72,7 +72,7 @@ pub(super) fn restore(state: &mut State) {
     match serde_json::from_str(text) {
         Ok(delegation) => state.topics.network.stand_in.delegation = Some(delegation),
         Err(error) => {
-            tracing::error!(%error, "failed to parse the stored hub assignments for network subscriptions")
+            tracing::error!(%error, "failed to parse the stored hub assignments for network subscriptions");
         }
     }
 }

@@ -76,9 +76,9 @@ pub(crate) struct BenchArgs {
     /// Number of durable subscriptions without a consumer to create on the topic first.
     #[arg(long, value_name = "N", default_value_t = 0, requires = "topic")]
     subscriptions: u32,
-    /// Do not delete those subscriptions after the run.
+    /// Delete those subscriptions after the run. Otherwise they stay, and collect messages.
     #[arg(long, requires = "subscriptions")]
-    keep_subscriptions: bool,
+    delete_subscriptions: bool,
     /// Give each of those subscriptions its own filter: ADDRESS/NUMBER/#.
     #[arg(long, requires = "subscriptions")]
     wildcards: bool,
@@ -137,7 +137,7 @@ impl BenchArgs {
         let args = Arc::new(self);
         let watch = Watch::new(args.pid)?;
         let (tally, usage) = LocalSet::new().block_on(&runtime()?, async {
-            let needs_cleanup = args.subscriptions > 0 && !args.keep_subscriptions;
+            let needs_cleanup = args.subscriptions > 0 && args.delete_subscriptions;
             let result = tokio::select! {
                 result = args.measure(&plan, &watch) => result,
                 Ok(()) = ctrl_c(), if needs_cleanup => {
