@@ -71,28 +71,11 @@ impl Latest {
     }
 
     /// The event id of the origin, if nothing else differs.
-    fn only_difference(&self, carried: &Carried) -> Option<u64> {
-        let Carried {
-            origin,
-            hops_left,
-            path,
-            archived,
-            transit,
-            interest_hops,
-            report,
-            topic,
-            failed,
-            counted,
-            known_by_id,
-            failure,
-        } = carried;
-        let (known, origin) = (self.0.as_ref()?, (*origin)?);
-        let is_same = origin.store == known.origin?.store
-            && (hops_left, path, archived) == (&known.hops_left, &known.path, &known.archived)
-            && (transit, interest_hops) == (&known.transit, &known.interest_hops)
-            && (report, topic, failure) == (&known.report, &known.topic, &known.failure)
-            && (failed, counted, known_by_id) == (&known.failed, &known.counted, &known.known_by_id);
-        is_same.then_some(origin.event)
+    fn only_difference(&mut self, carried: &Carried) -> Option<u64> {
+        let known = self.0.as_mut()?;
+        let event = carried.origin?.event;
+        known.origin.as_mut()?.event = event;
+        (known == carried).then_some(event)
     }
 
     /// Writes the annotation, unless the event id that is returned says all.
