@@ -1,10 +1,10 @@
 //! Networks of brokers: messages go where their queue has consumers, by the shortest open way.
 
-use super::meaning::play;
+use super::meaning::{linked, play};
 use super::network::{Network, state_of};
 use super::script::continue_with;
 use crate::scheduler::mix;
-use postroad_model::definition::LinkSettings;
+use postroad_model::definition::{CreditMode, LinkSettings};
 use postroad_model::id::BrokerId;
 use postroad_testkit::proves;
 
@@ -123,6 +123,54 @@ fn the_shortest_way_is_taken_until_it_is_full_and_again_when_it_has_room() {
     continue_with(&mut net.brokers[0], "publish jobs 30..32");
     net.settle();
     assert_eq!(given(&net, "c"), before, "the shortest way has room again");
+}
+
+#[test]
+fn a_batch_over_a_route_leaves_addressed_and_unselected_messages_behind() {
+    for (selector, got, left) in [("", "1 2 4 5 6", "3"), ("selector=\"k = 1\"", "1 2 4 6", "3 5")] {
+        let script = format!(
+            "ab: queue jobs
+             a: publish jobs 1..2{{k=1}}
+             b: publish jobs@a 3{{k=1}}
+             a: publish jobs 4{{k=1}} 5{{k=2}} 6{{k=1}}
+             b: consume B jobs credit=100 {selector}
+             b: got B = {got}
+             a: stored jobs = {left}"
+        );
+        play(&mut linked(&[(0, 1)]), &script);
+    }
+}
+
+#[test]
+fn a_batch_over_a_route_keeps_the_hop_limit_of_each_message() {
+    let mut net = network(&["a", "b", "c"], &[(0, 1, 1)]);
+    net.link(1, "b-c", 2, LinkSettings { message_ttl: 1, ..LinkSettings::default() });
+    play(
+        &mut net,
+        "pass 2
+         abc: queue jobs
+         b: consume B jobs credit=0; publish jobs 1 2
+         a: publish jobs 3
+         b: publish jobs 4 5; stored jobs = 1 2 3 4 5; close B
+         c: consume C jobs credit=100
+         c: got C = 1 2 4 5
+         b: stored jobs = 3",
+    );
+}
+
+#[test]
+fn a_batch_over_a_route_keeps_the_prefetch_of_unconfirmed_messages() {
+    let mut net = Network::new(&["a", "b"]);
+    net.link(
+        0,
+        "b",
+        1,
+        LinkSettings { credit_mode: CreditMode::Store, prefetch: 4, ..LinkSettings::default() },
+    );
+    play(&mut net, "pass 2\nab: queue jobs\na: publish jobs 1..20");
+    net.stalled = Some(0);
+    play(&mut net, "b: consume B jobs credit=100");
+    assert_eq!(given(&net, "b"), 4);
 }
 
 #[test]

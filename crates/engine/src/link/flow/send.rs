@@ -2,11 +2,12 @@
 
 use crate::access::Subject;
 use crate::broker::Broker;
-use crate::client::consumer::Source;
+use crate::client::consumer::{Consumer, Source};
 use crate::effect::{Effect, Step, Transfer};
 use crate::link::flow::{Outflow, Outline};
 use crate::link::owner::{self, copies, holding, home};
-use crate::link::routing::demand;
+use crate::link::routing::choice::{is_routed_by_path, window_of};
+use crate::link::routing::{demand, replay};
 use crate::queue::dispatch::Choice;
 use crate::scheduler::Task;
 use crate::state::State;
@@ -70,14 +71,19 @@ pub(crate) fn give(
     let (store, flow) = (&state.stores[queue], &state.links.outflows[key]);
     let mut giver = Giver { state, store, flow, line, onward, unmade: Vec::new() };
     let consumer = &clients.consumers[choice.consumer];
-    let more = if consumer.is_selective() || !is_only_taker(store, choice) { 0 } else { more };
-    let room = usize::try_from(consumer.window(state.settings.max_window)).unwrap_or(usize::MAX);
-    let ids = store.expect_queue().ready.from(choice.level, choice.event).take(room.clamp(1, more + 1));
+    let room = usize::try_from(batch_limit(state, store, consumer, choice)).unwrap_or(usize::MAX);
+    let room = room.clamp(1, more + 1);
+    let ids = store.expect_queue().ready.from(choice.level, choice.event).take(room);
+    let path = replay::passed(store.log[choice.event].event());
+    let shares_route = |event| replay::passed(event) == path && is_routed_by_path(state, store, event);
     let (first, recorded) = (flow.next, Step(work.step_done().0 + 1));
-    let (mut given, mut crowded) = (Vec::with_capacity(room.min(more) + 1), None);
+    let (mut given, mut crowded) = (Vec::with_capacity(room), None);
     let (most_bytes, mut bytes) = (consumer.under_way.as_ref().map_or(u64::MAX, |sent| sent.room()), 0);
     for (id, number) in ids.zip(first..) {
         let entry = &store.log[id];
+        if choice.turn.is_none() && id != choice.event && !shares_route(entry.event()) {
+            break;
+        }
         let fits = |message: &&Message| bytes + message.len() as u64 <= passing;
         let Some(message) = giver.message_of(entry).filter(fits) else { break };
         let (transfer, added) = giver.transfer(entry, message, number);
@@ -147,12 +153,19 @@ fn room_on_link(broker: &mut Broker, queue: StoreKey, choice: &Choice) -> Option
     None
 }
 
-/// Whether the chosen consumer would get the messages behind the chosen one, too.
-fn is_only_taker(store: &Store, choice: &Choice) -> bool {
+/// The most messages of a batch: the chosen consumer's window if it would get those behind the chosen one too, else 1.
+fn batch_limit(state: &State, store: &Store, consumer: &Consumer, choice: &Choice) -> u64 {
     let queue = store.expect_queue();
+    let chosen = store.log[choice.event].event();
     let is_first = queue.rings.round_and_round().next().is_some_and(|(_, first)| first == choice.consumer);
-    let is_alone = is_first && choice.turn.is_some_and(|turn| queue.rings.open_beside(turn) == 1);
-    is_alone && !queue.routes.compete && queue.groups.is_empty()
+    match choice.turn {
+        _ if consumer.is_selective() || !queue.groups.is_empty() => 1,
+        None if is_routed_by_path(state, store, chosen) => window_of(state, consumer),
+        Some(turn) if is_first && queue.rings.open_beside(turn) == 1 && !queue.routes.compete => {
+            consumer.window(state.settings.max_window)
+        }
+        _ => 1,
+    }
 }
 
 /// A message that the neighbour never takes becomes a dead letter here, and the flow goes on (LNK-19). Whether it is one.
@@ -227,10 +240,10 @@ impl<'a> Giver<'a> {
         let is_only_marked = entry.failed() == 0 && store.was_maybe_sent(entry);
         let (failed, counted) = (entry.failed().max(u32::from(is_only_marked)), entry.counted());
         let report = event.report_options().with_maybe_sent(is_only_marked);
+        let plain = Carried { origin, transit, report, failed, counted, ..Carried::default() };
         let mut carried = match extra {
-            None => Carried { origin, transit, report, failed, counted, ..Carried::default() },
+            None => plain,
             Some(extra) => Carried {
-                origin,
                 hops_left: extra.hops_left,
                 archived: extra.archived.then_some(extra.archive_duplicate),
                 path: home::ticket(store, event)
@@ -240,12 +253,8 @@ impl<'a> Giver<'a> {
                     .into_iter()
                     .chain(extra.path.iter().copied())
                     .collect(),
-                transit,
                 interest_hops: extra.interest_hops,
                 topic: extra.topic.as_ref().map(ToString::to_string),
-                report,
-                failed,
-                counted,
                 known_by_id: extra.message_id.is_some()
                     && state.compatibility.has(Behaviour::NetworkDedupe)
                     && (!store.is_transmission() || home::is_returning(&extra.path)),
@@ -254,6 +263,7 @@ impl<'a> Giver<'a> {
                     .as_deref()
                     .filter(|_| state.shares_dead_letters())
                     .map(|it| Box::new(it.into())),
+                ..plain
             },
         };
         owner::mark_if_owned(state, store, event, &mut carried.path);

@@ -26,6 +26,7 @@ use postroad_model::definition::CreditMode;
 use postroad_model::id::{BrokerId, EventId, StoreKey};
 use postroad_model::settings::Divert;
 use postroad_network::Key;
+use postroad_record::StoredEvent;
 use postroad_selector::Selector;
 use smallvec::SmallVec;
 use std::cmp::Reverse;
@@ -108,6 +109,19 @@ fn take_route(broker: &mut Broker, key: StoreKey, offer: Offer, consumer: Consum
     Found::Choice(Choice { consumer, event: offer.event, level: offer.level.0, turn: None })
 }
 
+/// Whether the brokers that a message has passed alone decide on its route. Consecutive such messages with one path leave as a
+/// batch, so the conditions must exclude every other fact that [`admit_to_route`] and [`must_wait`] read of a message.
+pub(crate) fn is_routed_by_path(state: &State, store: &Store, event: &StoredEvent) -> bool {
+    let Queue { routes, rings, .. } = store.expect_queue();
+    let takes_it = |there: &RemoteConsumers| {
+        there.selectors.is_empty() && stays::stays(state, store, event, there).is_none()
+    };
+    routes.all.len() == 1
+        && rings.is_empty()
+        && routes.demand.iter().all(takes_it)
+        && owner::owner_of(state, store, event) == Owner::Any
+}
+
 /// The best offer to one of these routes; `Err` with a message that must be read before it can be told.
 fn best_route(
     broker: &mut Broker,
@@ -117,7 +131,7 @@ fn best_route(
 ) -> Result<Option<(Offer, ConsumerKey)>, Unread> {
     let queue = broker.storage.state.stores[key].expect_queue();
     let latest = queue.routes.turn;
-    let routes: Vec<(ConsumerKey, u64)> = queue
+    let routes: SmallVec<[(ConsumerKey, u64); 4]> = queue
         .routes
         .all
         .iter()
@@ -149,11 +163,12 @@ fn best_route(
 
 /// Whether a message waits for a better way that is full, because its queue is not to be diverted.
 fn must_wait(broker: &mut Broker, key: StoreKey, offer: Offer) -> bool {
-    let queue = broker.storage.state.stores[key].expect_queue();
+    let store = &broker.storage.state.stores[key];
+    let queue = store.expect_queue();
     if queue.settings.forwarding.divert == Divert::WhenFull && !queue.is_exclusive() {
         return false;
     }
-    if matches!(owner_at(&broker.storage.state, key, offer.event), Owner::There(_)) {
+    if let Owner::There(_) = owner::owner_of(&broker.storage.state, store, store.log[offer.event].event()) {
         // It has one way only.
         return false;
     }
@@ -162,16 +177,10 @@ fn must_wait(broker: &mut Broker, key: StoreKey, offer: Offer) -> bool {
     }
     let links = broker.storage.state.links.table.values();
     let conns: Vec<_> = links.filter_map(|link| link.conn).collect();
-    let mut ways = conns.into_iter();
-    ways.any(|conn| {
+    conns.into_iter().any(|conn| {
         let way = priority_of(&mut broker.storage.state, key, conn, (offer.event, Owner::Any));
         way.is_ok_and(|priority| priority > offer.priority.0)
     })
-}
-
-fn owner_at(state: &State, key: StoreKey, id: EventId) -> Owner {
-    let store = &state.stores[key];
-    owner::owner_of(state, store, store.log[id].event())
 }
 
 /// The selectors of a queue's remote consumers, if each of them has one.
