@@ -13,15 +13,15 @@ jobs:
           - { architecture: amd64, runner: ubuntu-24.04 }
           - { architecture: arm64, runner: ubuntu-24.04-arm }
     runs-on: ${{ matrix.runner }}
-    timeout-minutes: 90
+    timeout-minutes: 120
     steps:
       - uses: actions/checkout@v5
         with: { persist-credentials: false }
-      - run: rustup default 1.95 && cargo build --release --locked && mkdir target/dist
-      - run: packaging/build-archive target/release/postroad target/dist && sudo packaging/test-archive target/dist/*.tar.gz
-      - run: packaging/build-deb target/release/postroad target/dist && sudo packaging/test-deb target/dist/postroad_*.deb
+      - run: rustup default 1.95 && cargo xtask pgo && mkdir target/dist
+      - run: packaging/build-archive target/pgo/release/postroad target/dist && sudo packaging/test-archive target/dist/*.tar.gz
+      - run: packaging/build-deb target/pgo/release/postroad target/dist && sudo packaging/test-deb target/dist/postroad_*.deb
       - run: cargo xtask mqi target/mqi && packaging/build-mqi-deb target/mqi target/dist
-      - run: sudo --preserve-env=HOME env "PATH=$PATH" packaging/test-image target/release/postroad
+      - run: sudo --preserve-env=HOME env "PATH=$PATH" packaging/test-image target/pgo/release/postroad
       - run: docker build -t postroad -f packaging/Containerfile . && docker run --rm postroad --version
       - run: docker save --output target/image-${{ matrix.architecture }}.tar postroad
       - uses: actions/upload-artifact@v4

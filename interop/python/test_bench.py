@@ -151,7 +151,6 @@ def test_unused_addresses_cause_a_warning(broker):
     ("--size 18446744073709551615", 2, "set --size to at most"),
     ("--duration 10000000000000000000s", 2, "set --duration to at most"),
     ("--warmup 10000000000000000000s", 2, "set --warmup to at most"),
-    ("--duration 0s --warmup 0s", 2, "the duration can't be 0"),
     ("--rate 1e-300 --messages 5", 2, "set --rate to at least"),
 ])
 def test_options_that_cannot_work_are_refused(broker, options, code, error):

@@ -105,6 +105,12 @@ impl Distant {
         self.awaited.contains_key(broker)
     }
 
+    /// The brokers to which a durable way leads over a neighbour.
+    pub(super) fn durable_behind(&self, neighbour: &str) -> BTreeSet<&str> {
+        let ways = self.wanted.values().flatten().filter(|((_, via), used)| used.durable && via == neighbour);
+        ways.map(|((broker, _), _)| broker.as_str()).collect()
+    }
+
     fn count_way(&mut self, broker: &str, begins: bool) {
         let before = self.awaited.remove(broker).unwrap_or(0);
         let count = if begins { before + 1 } else { before - 1 };

@@ -7,7 +7,6 @@
 
 use crate::broker::Broker;
 use crate::channel::fanout::TOPICS;
-use crate::channel::reader::Who;
 use crate::ingest::event::Facts;
 use crate::join::Join;
 use crate::link::flow::sender;
@@ -123,15 +122,27 @@ pub(crate) fn is_wanted_at(state: &State, broker: BrokerId, event: &StoredEvent)
     state.fanout.filters.has(&state.topics.abroad.inward(topic), &join.reader)
 }
 
-/// Whether an event of a transmission queue is a publication that the roster of any broker wants.
-pub(crate) fn is_kept(state: &State, queue: StoreKey, id: EventId) -> bool {
-    let store = state.store(queue).filter(|store| distant::is_queue_of_publications(&store.name));
-    let Some(topic) = store.and_then(|store| topic_of(store.log.get(id)?.event())) else { return false };
-    let mut readers = Vec::new();
-    state.fanout.filters.matches(&state.topics.abroad.inward(topic), &mut readers);
-    readers.into_iter().any(|reader| {
-        matches!(state.readers[reader].who, Who::Join(join) if state.joins[&join].keeps_for.is_some())
-    })
+/// Those of some events of a transmission queue that are publications for durable subscribers at its neighbour, or behind it.
+pub(crate) fn for_durable_subscribers(
+    state: &State,
+    (queue, neighbour): (StoreKey, &str),
+    ids: &[EventId],
+) -> BTreeSet<EventId> {
+    let store =
+        state.store(queue).filter(|it| !ids.is_empty() && distant::is_queue_of_publications(&it.name));
+    let Some(store) = store else { return BTreeSet::new() };
+    let behind = state.topics.distant.durable_behind(neighbour);
+    let mut brokers = kept_queues(state);
+    brokers.retain(|(broker, _)| behind.contains(state.links.rosters.name_of(*broker).as_str()));
+    let mut by_topic = BTreeMap::new();
+    let mut is_wanted = |event| {
+        let wanted = || brokers.iter().any(|(broker, _)| is_wanted_at(state, *broker, event));
+        *by_topic.entry(topic_of(event)).or_insert_with(wanted)
+    };
+    ids.iter()
+        .copied()
+        .filter(|id| store.log.get(*id).is_some_and(|entry| is_wanted(entry.event())))
+        .collect()
 }
 
 /// The ids of all events of a queue.

@@ -24,6 +24,8 @@ pub(crate) enum Mark {
     Refused,
     /// In `$topics` at a relay: its entry broker will not resend it (`link::owner::copies`).
     Released,
+    /// In `$topics`: it is not persistent, and became a dead letter on its arrival. A neighbour may resend it after a crash.
+    Dead,
 }
 
 impl Mark {
@@ -37,6 +39,7 @@ impl Mark {
             Self::Resent => "#resent",
             Self::Refused => "#refused",
             Self::Released => "#released",
+            Self::Dead => "#dead",
         })
     }
 

@@ -451,7 +451,7 @@ impl<S: Stream> Connection<S> {
                 self.received = self.stream.received();
                 self.adapter.input(self.place.threads.clock.mono(), &mut self.input, &mut self.commands);
                 if !full && self.adapter.needs_tcp_ack() {
-                    self.stream.acknowledge()?;
+                    self.stream.acknowledge();
                 }
                 Ok(if full { Read::Part } else { Read::All(read) })
             }

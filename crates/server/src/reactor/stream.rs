@@ -37,14 +37,16 @@ pub(crate) trait Stream {
     }
 
     /// The TCP socket below the stream.
+    #[cfg_attr(not(target_os = "linux"), expect(dead_code, reason = "only Linux has TCP_QUICKACK"))]
     fn tcp(&self) -> Option<&TcpStream>;
 
     /// Sends the TCP acknowledgement of what was read now, and not up to 40 ms later. Only Linux has the option.
-    fn acknowledge(&self) -> io::Result<()> {
-        match self.tcp() {
-            #[cfg(target_os = "linux")]
-            Some(socket) => socket2::SockRef::from(socket).set_tcp_quickack(true),
-            _ => Ok(()),
+    fn acknowledge(&self) {
+        #[cfg(target_os = "linux")]
+        if let Some(Err(error)) =
+            self.tcp().map(|socket| socket2::SockRef::from(socket).set_tcp_quickack(true))
+        {
+            tracing::debug!(%error, "failed to set TCP_QUICKACK");
         }
     }
 }

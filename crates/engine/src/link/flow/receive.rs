@@ -614,6 +614,12 @@ impl Intake<'_> {
         store: StoreKey,
         refusal: &Refusal,
     ) -> Result<(), Refusal> {
+        let may_be_resent =
+            !self.is_stored && self.target.is_some() && self.target == self.state().fanout.log;
+        let origin = event.extra.as_ref().and_then(|extra| extra.origin).filter(|_| may_be_resent);
+        if origin.is_some_and(|origin| Mark::Dead.is_set_here(self.state(), origin)) {
+            return Ok(());
+        }
         let topic = || event.extra.as_ref()?.topic.as_deref().map(str::to_owned);
         let dest = event.destination().map(|to| to.store.clone()).or_else(topic);
         let dest = dest.unwrap_or_else(|| self.state().address_of(self.target.unwrap_or(store)));
@@ -624,6 +630,9 @@ impl Intake<'_> {
         let queue = self.broker.storage.dead_letter_queue();
         if self.broker.store_dead_letter(queue, store, event, &dest, &cause) {
             tracing::warn!(%dest, reason = %code, "a message from a peer was dead-lettered");
+            if let Some(origin) = origin {
+                Mark::Dead.set_here(&mut self.broker.storage, origin);
+            }
             return Ok(());
         }
         let text = format!("'{dest}' can't accept the message ({code}), and the dead-letter queue is full");

@@ -73,13 +73,12 @@ pub(crate) fn give(
     let consumer = &clients.consumers[choice.consumer];
     let room = usize::try_from(batch_limit(state, store, consumer, choice)).unwrap_or(usize::MAX);
     let room = room.clamp(1, more + 1);
-    let ids = store.expect_queue().ready.from(choice.level, choice.event).take(room);
     let path = replay::passed(store.log[choice.event].event());
     let shares_route = |event| replay::passed(event) == path && is_routed_by_path(state, store, event);
     let (first, recorded) = (flow.next, Step(work.step_done().0 + 1));
     let (mut given, mut crowded) = (Vec::with_capacity(room), None);
     let (most_bytes, mut bytes) = (consumer.under_way.as_ref().map_or(u64::MAX, |sent| sent.room()), 0);
-    for (id, number) in ids.zip(first..) {
+    for (id, number) in store.expect_queue().ready.from(choice.level, choice.event).take(room).zip(first..) {
         let entry = &store.log[id];
         if choice.turn.is_none() && id != choice.event && !shares_route(entry.event()) {
             break;

@@ -187,11 +187,12 @@ fn flow_attached(engine: &mut Engine, key: FlowKey, conn: ConnId, answer: FlowAn
     let mut gone: Vec<EventId> = flow.given.iter().filter(has).map(|given| given.event).collect();
     // Messages that were not on disk and went to an earlier start of the neighbour may have been consumed there:
     // they are not sent again. A crash may lose them, and nothing is ever doubled.
+    let in_doubt = |given: &&Given| is_new_start && !is_foreign && !given.durable && !has(given);
+    let in_doubt: Vec<EventId> = flow.given.iter().filter(in_doubt).map(|given| given.event).collect();
     // Publications for durable subscribers are the exception: their entry broker would resend them behind later ones.
-    let is_lost = |given: &Given| !given.durable && !kept::is_kept(engine.state(), queue, given.event);
-    let lost = |given: &&Given| is_new_start && !is_foreign && !has(given) && is_lost(given);
+    let resent = kept::for_durable_subscribers(engine.state(), (queue, &flow.to), &in_doubt);
     let before = gone.len();
-    gone.extend(flow.given.iter().filter(lost).map(|given| given.event));
+    gone.extend(in_doubt.iter().filter(|id| !resent.contains(id)));
     if gone.len() > before {
         let messages = gone.len() - before;
         tracing::warn!(to = %flow.to, messages, "non-persistent messages were lost when the peer crashed");

@@ -45,9 +45,6 @@ fn ranges(args: &BenchArgs) -> Result<(), Failure> {
         let what = format!("a body of {} bytes is too large", args.size);
         return Err(usage(what, format!("set --size to at most {MAX_SIZE}")));
     }
-    if args.duration.is_zero() {
-        return Err(usage("the duration can't be 0", "set --duration to a time above 0, such as 10s"));
-    }
     for (flag, time) in [("--duration", args.duration), ("--warmup", args.warmup)] {
         if time > Duration::from_secs(MAX_DAYS * 86_400) {
             let what = format!("{flag} of {} seconds is too long", time.as_secs());

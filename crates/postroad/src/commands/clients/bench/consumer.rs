@@ -124,8 +124,8 @@ impl Consumer {
             }
             count(plan, &batch, &mut tally);
             if is_shared && tally.foreign > 0 {
-                // The detach releases the foreign messages.
-                for own in batch.iter().filter(|delivery| !delivery.settled && !is_foreign(delivery)) {
+                // The detach releases the foreign messages. A cumulative acknowledgement behind one would consume it.
+                for own in batch.iter().take_while(|it| !is_foreign(it)).filter(|it| !it.settled) {
                     self.receiver.accept(own.number..=own.number)?;
                 }
                 let is_consumed = batch.iter().any(|delivery| delivery.settled);
