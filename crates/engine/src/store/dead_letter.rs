@@ -72,7 +72,7 @@ pub(crate) struct Cause {
 
 impl Broker {
     /// Whether the dead letters of non-persistent messages go to disk, too (DLQ-4).
-    const fn writes_all_dead_letters(&self) -> bool {
+    pub(crate) const fn writes_all_dead_letters(&self) -> bool {
         self.storage.state.compatibility.has(Behaviour::DeadLettersOnDisk) && !self.storage.state.disk_full
     }
 

@@ -8,6 +8,7 @@ use super::script::{check, continue_with, stored};
 use crate::admin::{Request, Response, RightOn};
 use crate::{ConsumerSource, ConsumerSpec, Lifetime, ProducerTarget, TemporaryNode};
 use postroad_model::address::Address;
+use postroad_model::compatibility::Compatibility;
 use postroad_model::definition::{AuthoritySettings, BASE_TOPIC, Definition, LinkSettings, Right};
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::settings::{BrokerSettings, Limit, UserLimits};
@@ -291,4 +292,35 @@ fn a_denied_topic_stops_addressed_messages_in_both_directions() {
         );
     }
     continue_with(&mut net.brokers[0], "view DLQ depth=2");
+}
+
+#[test]
+fn a_denied_publication_that_is_resent_after_a_crash_is_one_dead_letter() {
+    // Only the later value writes the dead letters of non-persistent messages.
+    for compatibility in [Compatibility::V0_3, Compatibility::V0_4] {
+        let mut net = Network::new(&["a", "b"]);
+        net.brokers[1].settings.compatibility = Some(compatibility);
+        net.crash(1);
+        secure(&mut net.brokers[1]);
+        entry(&mut net.brokers[1], "user:link", "", &[Right::Send, Right::Receive], &[]);
+        entry(&mut net.brokers[1], "user:link", "topic:t.>", &[], &[Right::Send]);
+        continue_with(&mut net.brokers[1], "consume S topic://# durable=S credit=9");
+        net.link(0, "b", 1, LinkSettings::default());
+        pass(&mut net, 2);
+        continue_with(&mut net.brokers[0], "publish topic://open 1{mem}");
+        pass(&mut net, 2);
+        continue_with(&mut net.brokers[1], "got S = 1");
+        continue_with(&mut net.brokers[0], "publish topic://t.x 2{mem}");
+        // The crash comes before the confirmation leaves.
+        while stored(&mut net.brokers[1], "DLQ").unwrap().is_empty() {
+            assert!(net.step_all(), "the publication arrives");
+        }
+        net.crash(1);
+        net.cut();
+        secure(&mut net.brokers[1]);
+        pass(&mut net, 60);
+        continue_with(&mut net.brokers[0], "publish topic://t.x 3{mem}");
+        pass(&mut net, 2);
+        continue_with(&mut net.brokers[1], "stored DLQ = 2 3");
+    }
 }

@@ -2,8 +2,7 @@
 
 use super::Draft;
 use super::broker::{Broker, Fate};
-use super::detours::pass;
-use super::network::{Network, state_of};
+use super::network::Network;
 use super::script::{attempted, check, continue_with};
 use crate::admin::{Request, Resend, Response, Selection, StoreKind};
 use crate::{ConsumerSource, ConsumerSpec, ProducerTarget};
@@ -240,25 +239,6 @@ fn a_join_of_a_neighbour_fills_a_queue_only_if_its_user_may() {
     net.wait(60_000);
     net.settle();
     continue_with(&mut net.brokers[1], "stored PAYROLL = 1 2");
-}
-
-#[test]
-fn a_denied_publication_that_is_resent_after_a_crash_is_one_dead_letter() {
-    let mut net = Network::new(&["a", "b"]);
-    net.link(0, "b", 1, LinkSettings::default());
-    continue_with(&mut net.brokers[1], "consume S topic://t/# durable=S credit=9");
-    pass(&mut net, 2);
-    allow(&mut net.brokers[1], &[], &[(BASE_TOPIC, &[Right::Receive])]);
-    pass(&mut net, 2);
-    continue_with(&mut net.brokers[0], "publish topic://t/x 1{mem}");
-    net.step_all();
-    continue_with(&mut net.brokers[1], "view DLQ depth=1");
-    net.crash(1);
-    net.cut();
-    allow(&mut net.brokers[1], &[], &[(BASE_TOPIC, &[Right::Receive])]);
-    pass(&mut net, 60);
-    assert_eq!(state_of(&net.brokers[0].engine, "b").0, "running");
-    continue_with(&mut net.brokers[1], "view DLQ depth=1");
 }
 
 #[test]

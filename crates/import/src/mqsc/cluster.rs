@@ -329,7 +329,7 @@ impl Importer {
         let is_open = object.text("PUT") != "DISABLED" && object.text("MAXDEPTH") != "0";
         let note = match self.cluster.spreads(&object.name) {
             _ if !is_open => {
-                "the queue is not advertised, because PUT is disabled: set advertise = true when you enable the queue"
+                "the queue is not advertised, because PUT is disabled or MAXDEPTH is 0: set advertise = true when you enable the queue"
             }
             true => {
                 "messages are balanced across the queue instances that have consumers; without consumers, they wait at the sending broker"

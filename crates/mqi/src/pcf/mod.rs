@@ -77,8 +77,12 @@ pub(crate) async fn serve(session: &Session, md: &mq::MQMD, data: &[u8]) -> Resu
         mq::MQRC_FORMAT_ERROR,
         "a command must have the format MQFMT_ADMIN",
     )?;
-    let native = convert(&mut md.clone(), data, Target::NATIVE)
-        .map_err(|_| fail(mq::MQRC_PCF_ERROR, "the command can't be converted"))?;
+    let native = convert(&mut md.clone(), data, Target::NATIVE).map_err(|_| {
+        fail(
+            mq::MQRC_PCF_ERROR,
+            "data conversion of the PCF message failed: check Encoding and CodedCharSetId",
+        )
+    })?;
     let data = native.as_deref().unwrap_or(data);
     let queue = field::text(&md.ReplyToQ);
     let address = encode::queue_address(&queue, &field::text(&md.ReplyToQMgr), &session.broker);

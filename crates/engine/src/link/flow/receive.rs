@@ -630,7 +630,8 @@ impl Intake<'_> {
         let queue = self.broker.storage.dead_letter_queue();
         if self.broker.store_dead_letter(queue, store, event, &dest, &cause) {
             tracing::warn!(%dest, reason = %code, "a message from a peer was dead-lettered");
-            if let Some(origin) = origin {
+            // A dead letter in memory ends with the crash, and the resend replaces it.
+            if let Some(origin) = origin.filter(|_| self.broker.writes_all_dead_letters()) {
                 Mark::Dead.set_here(&mut self.broker.storage, origin);
             }
             return Ok(());

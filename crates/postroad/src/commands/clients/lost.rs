@@ -117,7 +117,10 @@ fn write(lost: &LostMessages, messages: &[LostMessage], path: &Path) -> std::io:
                 json_line::write(&mut out, split, message.is_retained)?;
             }
             Err(why) => {
-                print::note(&format!("a message in {} can't be read: {why}", print::time(message.arrived)));
+                print::note(&format!(
+                    "the message that arrived at {} can't be read: {why}",
+                    print::time(message.arrived)
+                ));
                 unreadable += 1;
             }
         }

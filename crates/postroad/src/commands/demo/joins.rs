@@ -28,7 +28,7 @@ pub(super) fn run() -> Result<(), Box<dyn Error>> {
     let arrived =
         runtime.block_on(async { tokio::time::timeout(PATIENCE, publish_and_watch(&network)).await });
     network.stop()?;
-    let arrived = arrived.map_err(|_| "the event did not arrive in time")??;
+    let arrived = arrived.map_err(|_| "timed out waiting for the event")??;
     report(&arrived)?;
     let expected: Vec<usize> =
         (0..CHANNELS).map(|at| usize::from(at <= usize::from(FIRST_HOPS) + 1)).collect();

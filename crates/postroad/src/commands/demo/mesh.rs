@@ -156,7 +156,7 @@ impl<'a> Mesh<'a> {
         loop {
             tokio::select! {
                 done = &mut work => {
-                    done.map_err(|_| format!("{name}: the messages did not arrive in time"))??;
+                    done.map_err(|_| format!("{name}: timed out waiting for the messages"))??;
                     break;
                 }
                 _ = look.tick(), if is_live => {

@@ -34,7 +34,7 @@ pub(super) fn run() -> Result<(), Box<dyn Error>> {
         let shown =
             runtime.block_on(async { tokio::time::timeout(PATIENCE, exchange(&network, string)).await });
         network.stop()?;
-        shown.map_err(|_| "a publication did not arrive in time")??;
+        shown.map_err(|_| "timed out waiting for a publication")??;
     }
     say("\nNeither application was changed, and neither needs to know the topic string.")?;
     Ok(())
