@@ -227,7 +227,7 @@ impl EngineLoop {
             self.helpers.pacer.keep_pace().await;
             if more {
                 // Others on this thread have their turn before the next piece.
-                tokio::task::yield_now().await;
+                crate::tasks::yield_to_sockets().await;
             }
         }
     }

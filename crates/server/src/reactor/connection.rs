@@ -362,7 +362,7 @@ impl<S: Stream> Connection<S> {
         if crowded {
             // The engine loop and the other connections have their turn first. A producer that is read for as long as it sends
             // would build up a backlog that the consumers are too late for.
-            tokio::task::yield_now().await;
+            crate::tasks::yield_to_sockets().await;
         }
         drop(turn);
         if says_goodbye {

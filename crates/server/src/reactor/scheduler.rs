@@ -132,7 +132,7 @@ impl Scheduler {
     pub(crate) async fn admit(&self) {
         let _first = self.first.lock().await;
         if self.spent.load(Relaxed) >= SLICE.subsec_nanos() {
-            tokio::task::yield_now().await;
+            crate::tasks::yield_to_sockets().await;
             self.spent.store(0, Relaxed);
         }
     }
