@@ -2,15 +2,10 @@
 
 import fcntl
 import struct
-import sys
 import termios
-
-import pytest
 
 from harness.mqtt import Device
 from harness.stomp import PATIENCE_S, Program
-
-pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="only Linux has TCP_QUICKACK")
 
 # Linux delays its acknowledgements once it has seen requests and replies.
 ROUNDS = 20
