@@ -4,11 +4,21 @@ import fcntl
 import struct
 import termios
 
+import pytest
+
+from harness.cluster import Cluster
 from harness.mqtt import Device
 from harness.stomp import PATIENCE_S, Program
 
 # Linux delays its acknowledgements once it has seen requests and replies.
 ROUNDS = 20
+
+
+@pytest.fixture(params=["single", "follower"])
+def broker(request, make_broker):
+    if request.param == "single":
+        return make_broker()
+    return Cluster(lambda words: make_broker(arguments=words)).followers()[0]
 
 
 def unacknowledged_bytes(connection):

@@ -13,7 +13,7 @@ use crate::observe::Histogram;
 use crate::reactor::connection::Arrival;
 use crate::reactor::entrance::Entrance;
 use crate::reactor::listener::Connections;
-use crate::reactor::socket::Wire;
+use crate::reactor::socket::{QuickAck, Wire};
 use crate::reactor::tls;
 use crate::reactor::tls::Certificates;
 use crate::startup::broker::Bound;
@@ -168,7 +168,11 @@ impl Relay {
         // This member's role has ended. The client connects again.
         let Some((leader, stream)) = connected else { return };
         drop(arrival);
-        self.pipe(client, stream, &leader).await;
+        match protocol {
+            // Only the leader knows which frames get no reply, so all are acknowledged.
+            Protocol::Mqtt | Protocol::Stomp => self.pipe(QuickAck(client), stream, &leader).await,
+            _ => self.pipe(client, stream, &leader).await,
+        }
     }
 
     /// Carries bytes between a client and a leader, as long as that one leads.

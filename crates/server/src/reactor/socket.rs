@@ -1,9 +1,10 @@
 //! A connection with or without TLS, for HTTP and WebSocket.
 
+use crate::reactor::stream::Stream;
 use crate::reactor::tls::{Certificates, Tls};
 use std::io::{self, IoSlice};
 use std::pin::Pin;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 
@@ -81,6 +82,41 @@ impl Detached {
             }
             None => Wire::Plain(socket),
         })
+    }
+}
+
+/// A connection whose reads are acknowledged at once, for clients that use Nagle's algorithm.
+pub(crate) struct QuickAck(pub(crate) Wire);
+
+impl AsyncRead for QuickAck {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        ready!(self.0.stream().poll_read(context, buffer))?;
+        if let Some(socket) = self.0.socket() {
+            socket.acknowledge();
+        }
+        Poll::Ready(Ok(()))
+    }
+}
+
+impl AsyncWrite for QuickAck {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        self.0.stream().poll_write(context, bytes)
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.0.stream().poll_flush(context)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.0.stream().poll_shutdown(context)
     }
 }
 
