@@ -67,6 +67,22 @@ fn non_persistent_publications_in_flight_keep_their_order_when_the_peer_crashes(
 }
 
 #[test]
+fn a_non_persistent_publication_that_a_hub_lost_in_a_crash_arrives_once_behind_later_ones() {
+    let mut net = row(&["a", "b", "c"]);
+    at(&mut net, 2, SUBSCRIBE);
+    pass(&mut net, 2);
+    enable(&mut net.brokers[1], "c", false);
+    at(&mut net, 0, "publish topic://t/x 1{mem}");
+    pass(&mut net, 2);
+    net.crash(1);
+    net.cut();
+    enable(&mut net.brokers[1], "c", true);
+    at(&mut net, 0, "publish topic://t/x 2{mem}");
+    pass(&mut net, 60);
+    at(&mut net, 2, "got S = 2 1");
+}
+
+#[test]
 fn a_replaced_broker_gets_for_its_own_subscriber_what_it_has_passed_on_before() {
     for crashes in [false, true] {
         let mut net = row(&["a", "b", "c"]);

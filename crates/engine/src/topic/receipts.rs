@@ -386,6 +386,11 @@ pub(crate) fn hear_receipt(here: &mut Broker, conn: ConnId, receipt: Receipt) {
     let Some(progress) = state.topics.receipts.all.get_mut(&broker) else { return };
     progress.judge(&receipt, &settled, missing.first().copied(), state.now.mono);
     let later = missing.split_off(missing.partition_point(|id| *id <= progress.repeat_up_to));
+    let overtaken = missing.partition_point(|id| Some(id) < settled.last());
+    if overtaken > 0 {
+        let broker = state.links.rosters.name_of(receipt.to);
+        tracing::warn!(%broker, publications = overtaken, "resending lost publications: they arrive out of order");
+    }
     let is_trusted = receipt.blind && progress.is_unbroken;
     progress.is_slow = !later.is_empty() && !is_trusted;
     progress.rests = progress.is_slow;
