@@ -29,8 +29,8 @@ use tower::Service;
 const MAX_ANSWER: usize = 256 * 1024;
 /// How long the own routes may take for an answer. The asker has given up by then.
 const WITHIN: Duration = Duration::from_secs(5);
-/// The start of the reply to a request whose members a broker does not know. Releases before 0.5 say the same.
-const UNREADABLE: &str = "the forwarded request can't be read";
+/// The start of the reply to a request whose members a broker does not know. It identifies releases before 0.5, so it must not be reworded.
+const UNREADABLE: &str = "the request can't be read";
 /// Where all routes are.
 pub(super) const ROOT: &str = "/api/v1";
 
