@@ -24,7 +24,7 @@ use postroad_model::refusal::{Code, Refusal};
 use postroad_model::report::ReportOptions;
 use postroad_model::transit::Transit;
 use postroad_record::{Extra, PreparedSend, StoredEvent};
-use postroad_store::durations::{Basis, shifted};
+use postroad_store::durations::{Basis, STEP_MS, shifted};
 use std::sync::Arc;
 
 /// A message that its store takes, without its bytes.
@@ -417,13 +417,25 @@ impl State {
         })
     }
 
-    /// Brings up to date what time may have changed since a message was admitted, at the time `at`.
-    pub(crate) fn admit_again(&self, admitted: &mut Admitted, body: BodyId, at: WallMs) {
-        let shift = self.clock_steps.shift(at);
-        if shift != 0 {
-            if self.expiry_basis(body, admitted.facts.expires) != Basis::Absolute {
-                admitted.facts.expires = shifted(admitted.facts.expires, shift);
-            }
+    /// Brings up to date what time may have changed since a message was admitted. Without the monotonic time of that moment, its
+    /// deadlines may be late, and are never early.
+    pub(crate) fn admit_again(
+        &self,
+        admitted: &mut Admitted,
+        body: BodyId,
+        (at, mono): (WallMs, Option<u64>),
+    ) {
+        let shift = match mono {
+            Some(mono) => self.now.wall.wrapping_sub(at + (self.now.mono - mono)).cast_signed(),
+            None => self.clock_steps.shift(at),
+        };
+        if shift.unsigned_abs() >= STEP_MS {
+            let by = match self.expiry_basis(body, admitted.facts.expires) {
+                Basis::Duration => shift,
+                Basis::Absolute => 0,
+                Basis::Unknown => shift.max(0),
+            };
+            admitted.facts.expires = shifted(admitted.facts.expires, by);
             let is_cron = admitted.repeat.as_ref().is_some_and(|repeat| !repeat.cron.is_empty());
             if admitted.due_basis != Basis::Absolute && !is_cron {
                 admitted.due = admitted.due.map(|due| shifted(due, shift));

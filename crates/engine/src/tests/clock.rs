@@ -110,6 +110,19 @@ fn a_scheduled_delay_keeps_its_length_and_a_delivery_time_follows_the_clock() {
 }
 
 #[test]
+fn a_delay_keeps_its_length_through_a_step_before_the_commit() {
+    for step in STEPS {
+        let (mut broker, _) = queue();
+        continue_with(&mut broker, "begin T\npublish q delayed{delay=15000,ttl=20000} txn=T");
+        broker.set_clock(step);
+        continue_with(
+            &mut broker,
+            "wait 2000\ncommit T\nwait 12000\nstored q =\nwait 1500\nstored q = delayed",
+        );
+    }
+}
+
+#[test]
 fn a_deleted_queue_is_kept_through_a_step() {
     let mut broker = Broker::with(BrokerSettings { keep_deleted: HOUR, ..Broker::settings() });
     continue_with(&mut broker, "queue q\npublish q kept\ndelete q force");

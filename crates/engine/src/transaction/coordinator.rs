@@ -328,6 +328,7 @@ impl<'a> Coordinator<'a> {
         Ok(Put {
             admitted,
             admitted_at: engine.state().now.wall,
+            admitted_mono: Some(engine.state().now.mono),
             uid,
             name,
             body,
@@ -612,7 +613,8 @@ impl<'a> Coordinator<'a> {
     }
 
     fn let_in(&mut self, client: &Client, put: Put) -> Step {
-        let Put { mut admitted, admitted_at, body, message, in_memory, has_room, promised_bytes, .. } = put;
+        let admitted_at = (put.admitted_at, put.admitted_mono);
+        let Put { mut admitted, body, message, in_memory, has_room, promised_bytes, .. } = put;
         let key = admitted.store;
         self.engine.transactions.in_memory -= in_memory;
         if let Some(store) = self.engine.broker.storage.state.store_mut(key) {

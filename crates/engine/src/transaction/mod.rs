@@ -93,6 +93,8 @@ struct Put {
     admitted: Admitted,
     /// The time of the system clock from which its deadlines were computed.
     admitted_at: WallMs,
+    /// The monotonic time of that moment, unless it was before a restart or a failover.
+    admitted_mono: Option<u64>,
     /// The identity that its store had, and its name.
     uid: StoreUid,
     name: Arc<str>,

@@ -161,6 +161,7 @@ fn resumed_put(state: &mut State, send: PreparedSend) -> Option<Put> {
     Some(Put {
         admitted,
         admitted_at: send.event.arrived,
+        admitted_mono: None,
         uid: send.uid,
         name,
         body,

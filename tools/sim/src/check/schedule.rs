@@ -7,6 +7,8 @@ use postroad_model::id::StoreKey;
 use postroad_record::{Record, StoredEvent, Unscheduling};
 
 const RULE: &str = "delivery time";
+/// Milliseconds from which the broker takes a change of the clock for a step.
+const UNSEEN_STEP_MS: u64 = 1_000;
 
 /// Checks a message that is about to wait: until when its sender wanted.
 ///
@@ -35,8 +37,8 @@ pub fn check_scheduled(
     }
     let wanted = sent.and_then(|sent| sent.delay).map(|delay| delay.due(event.arrived));
     // In a transaction the delay counts from the send, and the message arrives with the commit.
-    let was_sent_earlier =
-        sent.is_some_and(|sent| sent.transacted) && wanted.is_some_and(|wanted| due < wanted);
+    let was_sent_earlier = sent.is_some_and(|sent| sent.transacted)
+        && wanted.is_some_and(|wanted| due < wanted + UNSEEN_STEP_MS);
     if wanted == Some(due) || was_sent_earlier {
         return Ok(());
     }
