@@ -564,6 +564,7 @@ impl State {
             if let Some(reader) = self.readers.get_mut(key) {
                 reader.passed.trim_below(stored);
                 reader.refused.trim_below(stored);
+                reader.expiring.trim_below(stored);
             }
         }
     }
@@ -601,6 +602,7 @@ impl State {
         let wanted = (!self.is_expired(reader.store, id) || self.wants_expired(key, id))
             && !reader.done.contains(id)
             && !reader.pending().contains_key(&id)
+            && !reader.passed.contains(id)
             && (!reader.skips_some() || self.reader_matches(key, id));
         if !wanted {
             self.index_skipped(store, reader.equality(), id);

@@ -131,6 +131,8 @@ pub(crate) struct Reader {
     pub passed: RangeSet,
     /// Events that the consumer refused: no cumulative acknowledgement finishes them (EX-4).
     pub refused: RangeSet,
+    /// Those of them that were left to expiry. They are owed to the present consumer again if they get more time.
+    pub expiring: RangeSet,
     /// Every event above this id that is delivered is delivered for the first time.
     pub returned_up_to: EventId,
     /// Finished above the lowest owed event.
@@ -174,6 +176,7 @@ impl Reader {
             returned: BTreeSet::new(),
             passed: RangeSet::new(),
             refused: RangeSet::new(),
+            expiring: RangeSet::new(),
             returned_up_to: 0,
             done: RangeSet::new(),
             attempts: BTreeMap::new(),
@@ -253,9 +256,20 @@ impl Reader {
     /// It continues behind an expired event, and owes that until expiry has dead-lettered it.
     pub(crate) fn leave_to_expiry(&mut self, id: EventId) {
         self.refuse(id);
+        self.expiring.insert(id, id);
         if self.position == Position::Behind(id) {
             self.position = Position::Behind(id + 1);
         }
+    }
+
+    /// Takes back the events that it left to expiry. The first of them, from which it must read again.
+    pub(crate) fn take_back_expiring(&mut self) -> Option<EventId> {
+        let expiring = std::mem::take(&mut self.expiring);
+        for (first, last) in expiring.iter() {
+            self.passed.remove(first, last);
+            self.refused.remove(first, last);
+        }
+        expiring.iter().next().map(|(first, _)| first)
     }
 
     /// It goes on at an event, and looks again at what it owes from there on. It has no consumer.
@@ -268,6 +282,7 @@ impl Reader {
         self.counted_ahead.clear();
         self.passed = RangeSet::new();
         self.refused = RangeSet::new();
+        self.expiring = RangeSet::new();
         self.done = RangeSet::new();
         done.into_iter().for_each(|(first, last)| self.done.insert(first, last));
         self.attempts = self.attempts.split_off(&low);
@@ -280,7 +295,7 @@ impl Reader {
 
     /// Whether its consumer gets each new event as it comes, so that a run can deliver them.
     pub(crate) fn takes_runs(&self) -> bool {
-        let picks = self.skips_some() || !self.done.is_empty();
+        let picks = self.skips_some() || !self.done.is_empty() || !self.passed.is_empty();
         let repeats = !self.returned.is_empty() || !self.attempts.is_empty();
         !(picks || repeats || self.is_paused || self.fills_queue || self.backlog.is_some())
     }
@@ -373,6 +388,7 @@ impl Reader {
         if let Some(first) = first {
             self.passed = RangeSet::default();
             self.refused = RangeSet::default();
+            self.expiring = RangeSet::default();
             self.position = Position::Behind(match self.position {
                 Position::Tail => first,
                 Position::Behind(at) => at.min(first),

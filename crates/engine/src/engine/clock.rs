@@ -78,6 +78,7 @@ impl Storage {
             // Expiry looks too early at the pages whose times have moved forward, and notes the right ones then.
             if by < 0 {
                 store.lifetimes.advance(by.unsigned_abs());
+                self.reread_expiring(key);
             }
             self.work.schedule(Task::Due(key));
             self.work.schedule(Task::Expire(key));

@@ -188,6 +188,7 @@ pub(super) fn reconsider(broker: &mut Broker, key: StoreKey) {
         crate::trigger::settings_changed(&mut broker.storage, key);
     }
     broker.storage.work.schedule(if is_queue { Task::Dispatch(key) } else { Task::Trim(key) });
+    broker.storage.reread_expiring(key);
     broker.storage.work.schedule(Task::Expire(key));
     broker.storage.work.schedule(Task::Evict(key));
 }

@@ -4,6 +4,7 @@ use crate::broker::Broker;
 use crate::channel::named_object::Object;
 use crate::channel::reader::ReaderKey;
 use crate::hooks;
+use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::dead_letter::Cause;
@@ -90,6 +91,20 @@ impl Broker {
 }
 
 impl Storage {
+    /// Lets subscriptions read again the events that they left to expiry: a new `ttl` or a step of the clock may give them more time.
+    pub(crate) fn reread_expiring(&mut self, store: StoreKey) {
+        let Some(channel) = self.state.stores[store].channel() else { return };
+        let offered = channel.offered;
+        for key in self.state.readers_behind(store, offered).collect::<Vec<_>>() {
+            let reader = &mut self.state.readers[key];
+            if let Some(first) = reader.take_back_expiring() {
+                let from = first.min(reader.next_unread(offered));
+                self.fall_behind(key, from);
+                self.work.schedule(Task::Feed(key));
+            }
+        }
+    }
+
     /// Lets expiry return to an event of a channel that stays for another reason than a full queue; false if there is none.
     pub(crate) fn postpone_expiry(&mut self, key: StoreKey, id: EventId) -> bool {
         let at = if self.work.is_step_long() {

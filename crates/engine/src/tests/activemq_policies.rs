@@ -79,6 +79,27 @@ fn non_persistent_messages_can_be_dropped_instead_of_becoming_dead_letters() {
 }
 
 #[test]
+fn events_that_wait_for_a_full_expiry_queue_are_delivered_when_the_ttl_is_lifted() {
+    check(
+        "queue DLQ capacity=1
+         publish DLQ full
+         channel c ttl=50
+         object c::d expiry_queue=DLQ ack_policy=individual
+         publish c 1 2
+         wait 60
+         consume A c::d credit=9
+         publish c 3 4 5
+         got A = 3 4 5
+         ack A 3
+         refuse A 4
+         channel c ttl=0
+         got A = 1 2
+         ack A 1 2 5
+         owed c::d = 4",
+    );
+}
+
+#[test]
 fn what_expires_for_a_subscription_goes_to_its_expiry_queue() {
     for kind in ["exclusive", "shared"] {
         check(&format!(

@@ -106,15 +106,8 @@ fn needed_by(view: &View<'_>, key: StoreKey, id: EventId, event: &Event) -> Opti
     for object in view.ledger.objects.values().filter(|o| o.store == key && o.settings.persistent) {
         let wants = lets_through(object.filter(), view.messages, event.number);
         let store = view.ledger.stores.get(&key);
-        // Who passed an event whose time was over does not need it again when the store gives it more time after all.
-        let former = store.map_or(0, |store| store.former_ttl);
-        let former = (former > 0).then_some(event.stored.arrived + former);
-        let expired = [store.and_then(|s| s.leaves_at(&event.stored)), former].into_iter().flatten().min();
-        if wants
-            && !object.leaves_out(event)
-            && !object.has_finished(id)
-            && expired.is_none_or(|at| at > view.wall)
-        {
+        let expired = store.is_some_and(|store| store.may_have_expired(&event.stored, view.wall));
+        if wants && !object.leaves_out(event) && !object.has_finished(id) && !expired {
             return Some(format!("named object '{}' still needs it (it is at {})", object.name, object.low));
         }
     }
