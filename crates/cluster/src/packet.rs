@@ -53,6 +53,10 @@ pub(crate) struct Content {
     /// With [`Text::Behind`], behind the facts: the first safe entry of each of the latest terms.
     #[serde(skip)]
     pub(crate) terms: Vec<Position>,
+    /// With any other text, behind the facts: the bytes that the sender can still write, if its disk is full. Releases before 0.5
+    /// neither send nor read it.
+    #[serde(skip)]
+    pub(crate) room: Option<u64>,
 }
 
 /// The end of a packet. Older versions pass over what they don't know there, and send less.
@@ -89,8 +93,10 @@ impl Content {
         if !rest.is_empty() {
             (content.facts, rest) = postcard::take_from_bytes(rest)?;
         }
-        if !rest.is_empty() && matches!(content.text, Text::Behind { .. }) {
-            content.terms = postcard::from_bytes(rest)?;
+        match content.text {
+            _ if rest.is_empty() => {}
+            Text::Behind { .. } => content.terms = postcard::from_bytes(rest)?,
+            _ => content.room = Some(postcard::from_bytes(rest)?),
         }
         Ok(content)
     }
@@ -110,8 +116,10 @@ impl Content {
             }
         }
         part = put(&self.facts, part);
-        if !self.terms.is_empty() {
-            part = put(&self.terms, part);
+        match (&self.text, self.room) {
+            (Text::Behind { .. }, _) if !self.terms.is_empty() => part = put(&self.terms, part),
+            (Text::Behind { .. }, _) | (_, None) => {}
+            (_, Some(room)) => part = put(&room, part),
         }
         parts.push(part.into());
         Packet { to: self.to, parts }

@@ -603,7 +603,7 @@ fn a_leader_with_room_refuses_publishers_when_its_majority_has_none() {
     world.calm(100);
     let [leader, one, other] = world.roles();
     for (member, is_full, lacks_room) in [(one, true, false), (other, true, true), (one, false, false)] {
-        world.group(member).set_full(is_full);
+        world.group(member).set_full(is_full.then_some(0));
         world.calm(20);
         assert_eq!(world.group(leader).lacks_room(), lacks_room);
     }

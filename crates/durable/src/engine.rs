@@ -5,7 +5,7 @@ use crate::driven::Driven;
 use crate::log::{Log, Members};
 use crate::member::replica::Replica;
 use crate::outbox::{Dial, Outbox, Reply};
-use postroad_cluster::{Deposed, TooOld};
+use postroad_cluster::{Deposed, Group, TooOld};
 use postroad_engine::admin::{Request, Response};
 use postroad_engine::{
     Command, ConnId, Effect, Engine, Loaded, Now, Output, RemoteRequest, Step, StepBytes, Wanted,
@@ -386,7 +386,8 @@ impl<R> DurableEngine<R> {
             return;
         }
         let members = self.members();
-        if self.log.review_space(self.engine.engine(), members) {
+        let is_member_short = self.log.note_room_of_members(self.group().and_then(Group::least_room));
+        if self.log.review_space(self.engine.engine(), members) || is_member_short {
             self.engine.each(Engine::stop_compaction);
             self.tell_disk_full();
         }

@@ -190,6 +190,13 @@ impl Group {
         self.members.addresses.keys().any(|id| self.has_full_disk(*id) && self.is_reached(*id))
     }
 
+    /// The fewest bytes that a responding member with a full disk can still write.
+    #[must_use]
+    pub fn least_room(&self) -> Option<u64> {
+        let members = self.members.addresses.keys().filter(|id| self.is_reached(**id));
+        members.filter_map(|id| self.answers.get(id)?.room).min()
+    }
+
     fn has_full_disk(&self, member: MemberId) -> bool {
         self.answers.get(&member).is_some_and(|answer| answer.priority.is_none())
     }

@@ -80,6 +80,7 @@ struct Answer {
     safe: u64,
     priority: Option<u8>,
     facts: Facts,
+    room: Option<u64>,
 }
 
 /// A piece of [`Work`] that is not on disk yet, and the messages that wait for it.
@@ -105,7 +106,7 @@ pub struct Group {
     /// When this member last did not lead.
     elected: u64,
     priority: u8,
-    is_full: bool,
+    room: Option<u64>,
     facts: Facts,
     past: Past,
     /// The latest packets of leaders: when each was sent, and in which term.
@@ -193,7 +194,7 @@ impl Group {
             promised_until: now + PROMISE_MS,
             elected: now,
             priority: 0,
-            is_full: false,
+            room: None,
             facts: Facts::default(),
             past: saved.past,
             resigned: false,
@@ -278,9 +279,9 @@ impl Group {
     /// [`Fault`]: of the sender, whose connection is to be closed, or of this member, which can't go on.
     pub fn receive(&mut self, now: u64, from: MemberId, bytes: &Bytes) -> Result<(), Fault> {
         self.now = now;
-        let Content { to, sent, heard, end, safe, priority, text, facts, terms } =
+        let Content { to, sent, heard, end, safe, priority, text, facts, terms, room } =
             Content::read(from, bytes)?;
-        let answer = Answer { heard, came: now, since: now, safe, priority, facts };
+        let answer = Answer { heard, came: now, since: now, safe, priority, facts, room };
         let message = match text {
             _ if self.members.has_left(self.me) => return Err(Fault::Removed),
             _ if to != self.me => return Ok(()),
@@ -460,15 +461,15 @@ impl Group {
         self.facts.differs = true;
     }
 
-    /// Says whether this member's disk is full.
-    pub const fn set_full(&mut self, is_full: bool) {
-        self.is_full = is_full;
+    /// Says that this member's disk is full, with the bytes that it can still write, or with `None` that it is not.
+    pub const fn set_full(&mut self, room: Option<u64>) {
+        self.room = room;
     }
 
     /// This member's priority; `None` while its disk is full.
     #[must_use]
     pub fn priority(&self) -> Option<u8> {
-        (!self.is_full).then_some(self.priority)
+        if self.room.is_none() { Some(self.priority) } else { None }
     }
 
     /// Whether this member's disk has kept it waiting for seconds.
@@ -589,7 +590,9 @@ impl Group {
         let (end, safe, priority) = (self.end(), self.safe(), self.priority());
         let (sent, facts) = (self.now, Facts { everywhere: self.past.everywhere, ..self.facts });
         let terms = if matches!(text, Text::Behind { .. }) { self.past.terms.clone() } else { Vec::new() };
-        self.packets.push(Content { to, sent, heard, end, safe, priority, text, facts, terms }.packet());
+        let room = self.room;
+        self.packets
+            .push(Content { to, sent, heard, end, safe, priority, text, facts, terms, room }.packet());
     }
 
     /// The packets for others. They may be lost, or come late, but not twice in another order.

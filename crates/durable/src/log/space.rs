@@ -26,9 +26,10 @@ const FEW: u64 = 4;
 /// The disks of the other members of a cluster. They write all that the leader rewrites, and free nothing before its checkpoint.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Members {
-    /// This is a single broker, or a follower.
+    /// This is a single broker.
     #[default]
     None,
+    /// A follower knows no better.
     HaveRoom,
     SomeFull,
     /// Publishers are refused for them.
@@ -75,6 +76,8 @@ pub(super) struct SpaceState {
     is_unmeasured: bool,
     /// The reserve was complete at some time since the start. Before that, the disk may be full unnoticed.
     had_reserve: bool,
+    /// The bytes that compaction may add at the member with the least room, if its disk is full.
+    room_of_members: Option<u64>,
 }
 
 impl SpaceState {
@@ -87,6 +90,19 @@ impl SpaceState {
 }
 
 impl Log {
+    /// Notes the fewest bytes that another member with a full disk can still write. Returns true if compaction must stop: the member
+    /// needs them for acknowledgements and a checkpoint, without which it could never free a segment again.
+    pub(crate) fn note_room_of_members(&mut self, room: Option<u64>) -> bool {
+        let needed = self.expected_checkpoint() + 2 * self.unit();
+        self.space.room_of_members = room.map(|room| room.saturating_sub(needed));
+        self.space.room_of_members == Some(0)
+    }
+
+    /// As [`Journal::allocated`](postroad_journal::Journal::allocated).
+    pub(crate) fn allocated(&self) -> u64 {
+        self.journal.allocated()
+    }
+
     /// Brings the reserve and the pressure up to date. Returns true if publishers have just become refused: a compaction that is
     /// under way was not measured against the space that is left.
     pub(crate) fn review_space(&mut self, engine: &Engine, members: Members) -> bool {
@@ -101,7 +117,9 @@ impl Log {
             let size = self.journal.segment_size();
             let bytes =
                 RESERVED_SEGMENTS * fill.live.min(size) + RESERVED_CHECKPOINTS * self.expected_checkpoint();
-            let segments = usize::try_from(1 + bytes / size).unwrap_or(usize::MAX);
+            // The leader compacts its own segments. Those of a member have other boundaries, so it frees each a round later.
+            let for_cluster = u64::from(members != Members::None && fill.live >= size);
+            let segments = usize::try_from(1 + bytes / size + for_cluster).unwrap_or(usize::MAX);
             self.space.reserve = Reserve { segments, releases_spare: engine.is_disk_low() };
             self.journal.set_reserve(self.space.reserve);
         }
@@ -131,10 +149,15 @@ impl Log {
 
     /// The bytes of applied entries that a member may repeat behind a checkpoint, for members that lag.
     pub(crate) fn room_for_old_entries(&self) -> usize {
-        match self.space.pressure {
-            Pressure::None if self.space.had_reserve => usize::MAX,
-            _ => usize::try_from(self.unit()).unwrap_or(usize::MAX),
-        }
+        let room = match self.space.pressure {
+            Pressure::None if self.space.had_reserve => {
+                self.journal.free_outside_reserve().map_or(u64::MAX, |free| self.unit().max(free / 2))
+            }
+            // Small entries take several times their size as frames, and would keep the checkpoint from fitting.
+            _ if self.journal.allocated() < self.expected_checkpoint() + self.journal.segment_size() => 0,
+            _ => self.unit(),
+        };
+        usize::try_from(room).unwrap_or(usize::MAX)
     }
 
     /// Gives up a member's checkpoint if the disk has become full while its old entries wait. The next one has fewer of them.
@@ -200,9 +223,10 @@ impl Log {
         let candidates = segments.filter_map(|SegmentInfo { number, size, .. }| {
             Some(Candidate::new(number.0, size, used.get(&number.0)?))
         });
+        let budget = room.saturating_sub(checkpoint + checkpoint / 2) / 4 * 3;
         let round = Round {
             candidates: candidates.collect(),
-            budget: room.saturating_sub(checkpoint + checkpoint / 2) / 4 * 3,
+            budget: budget.min(self.space.room_of_members.unwrap_or(budget)),
             least_gain: if self.space.pressure == Pressure::Full { size / 8 } else { size / 8 * 3 },
         };
         if members == Members::None {

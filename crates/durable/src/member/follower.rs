@@ -61,7 +61,7 @@ impl Follower {
         for entry in safe {
             self.apply(&entry)?;
         }
-        self.log.review_space(self.engine.engine(), Members::None);
+        self.log.review_space(self.engine.engine(), Members::HaveRoom);
         if self.log.wants_checkpoint(self.engine.engine().live_segments())
             && !self.replica.group.is_changing()
         {

@@ -67,7 +67,7 @@ impl Replica {
         mut placed: impl FnMut(StepBytes, FramePlace),
     ) -> Result<Vec<Entry>, DurableError> {
         let mut safe = Vec::new();
-        self.group.set_full(log.is_full());
+        self.group.set_full(log.is_full().then(|| log.allocated()));
         log.retention.note_everywhere(self.group.past().everywhere);
         loop {
             while let Some(work) = self.group.work() {
