@@ -100,7 +100,7 @@ pub(crate) fn talk(engine: &mut Engine) -> bool {
     }
     if std::mem::take(&mut engine.broker.storage.state.links.demand.reads_resting) || is_tick {
         replay::wake_resting(&mut engine.broker);
-        idle::give_to_idle(&mut engine.broker);
+        idle::give_to_idle(&mut engine.broker, is_tick);
     }
     let more_ways =
         (is_tick || engine.state().links.more_at_dead_ends) && DeadEnds::new(&mut engine.broker).send_on();

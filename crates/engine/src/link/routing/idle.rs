@@ -81,12 +81,14 @@ fn may_give(store: &Store) -> bool {
 }
 
 /// Lets the messages begin anew that wait here while a consumer is idle where they have been.
-pub(super) fn give_to_idle(broker: &mut Broker) {
+///
+/// Only a tick starts a pass over a queue. Two backlogs on disk would otherwise restart each other's passes without a pause.
+pub(super) fn give_to_idle(broker: &mut Broker, is_tick: bool) {
     for key in shared_queues(&broker.storage.state) {
-        if !may_give(&broker.storage.state.stores[key]) {
+        let from = broker.storage.state.stores[key].expect_queue().routes.offered_from;
+        if (from == 0 && !is_tick) || !may_give(&broker.storage.state.stores[key]) {
             continue;
         }
-        let from = broker.storage.state.stores[key].expect_queue().routes.offered_from;
         let (messages, next) = give_some(broker, key, from);
         broker.storage.state.stores[key].expect_queue_mut().routes.offered_from = next;
         if messages > 0 {
