@@ -285,6 +285,40 @@ fn recalls_pause_while_a_hub_is_cut_off() {
     passes(network::run_branches, Plan { seed: 68, profile, operations: 320, ..PLAN });
 }
 
+/// A half-open link keeps the statement of a former owner alive, so the others send its messages home again.
+#[test]
+fn messages_do_not_go_back_and_forth_while_brokers_disagree_about_an_owner() {
+    passes(network::run_branches, of_seed(261, Plan { operations: 410, ..PLAN }));
+}
+
+/// In seed 191 the recall waits for a restarting neighbour, and in seed 142 for the claim of a hub that is cut off.
+#[test]
+fn a_recall_that_must_wait_does_not_repeat_other_recalls() {
+    for (seed, operations) in [(191, 410), (142, 520)] {
+        passes(network::run_branches, of_seed(seed, Plan { operations, ..PLAN }));
+    }
+}
+
+/// Both queues have an idle consumer at another broker, and the cache holds neither backlog.
+#[test]
+fn two_backlogs_are_not_read_again_without_a_pause() {
+    passes(network::run_branches, of_seed(38, Plan { operations: 600, ..PLAN }));
+}
+
+/// One hub has earlier messages of a group, and does not hear that the other one claims it.
+#[test]
+fn a_leaf_keeps_the_order_while_its_hubs_are_cut_off_from_each_other() {
+    passes(network::run_branches, of_seed(180, Plan { operations: 600, ..PLAN }));
+}
+
+/// A follower of three in seed 48, and a synchronous standby in seed 49.
+#[test]
+fn compaction_leaves_a_full_member_the_room_for_a_checkpoint() {
+    for seed in [48, 49] {
+        passes(disks::run, of_seed(seed, PLAN));
+    }
+}
+
 /// Two sites, two single brokers, and a cluster.
 #[test]
 fn producers_continue_when_half_of_a_full_disk_is_drained() {

@@ -162,6 +162,7 @@ pub(crate) fn review(broker: &mut Broker, name: &Arc<str>) {
     perform_actions(broker, &circle, (in_doubt.all, rerouted.own));
     if let Some(key) = key {
         hold_groups(broker, key);
+        trail::review_bounced(broker, key);
         allow_resending(&mut broker.storage.state, key, &circle);
         let has_claims = have_claims || broker.storage.state.links.agreements.is_claiming(name);
         copies::ask(&mut broker.storage, key, has_claims);

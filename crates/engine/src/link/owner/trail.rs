@@ -138,12 +138,14 @@ pub(crate) struct Trails {
     /// Keys of which a connection has skipped a relayed message, because that one takes another route. A later message with another
     /// path could overtake it here.
     skipped: BTreeMap<ConnId, KeySet>,
+    /// Keys whose messages have come home although they have an owner, and the monotonic time until which they stay.
+    bounced: (KeySet, u64),
 }
 
 impl Trails {
     fn is_empty(&self) -> bool {
         self.all.is_empty()
-            && (self.rerouted | self.blocked).is_empty()
+            && (self.rerouted | self.blocked | self.bounced.0).is_empty()
             && self.keepers.is_empty()
             && self.skipped.is_empty()
     }
@@ -239,6 +241,9 @@ pub(crate) fn check_crossing(
     if trails.blocked.has(key) {
         return Err(Wait::Key);
     }
+    if trails.bounced.0.has(key) {
+        return Err(if is_awaited(state, store, key) { Wait::Queue } else { Wait::Key });
+    }
     let to = state.links.of_conn(conn).and_then(Link::neighbour_name);
     // A lost relay delays only the groups that it was given.
     let is_unrelated = |trail: &Trail| {
@@ -256,10 +261,35 @@ pub(crate) fn check_crossing(
     // A broker with the only consumers can take groups without a claim, which leaves the trails to their former owner.
     let holds_queue =
         key != WHOLE_QUEUE && former.is_some_and(|it| it != owner) && is_awaited(state, store, key);
-    // One recall serves all keys of that trail.
-    let keys = if holds_queue { remote_keys(store) } else { keys & remote_keys(store) };
-    reroute(storage, queue, keys);
+    // One recall serves all keys of that trail. If the recall of this key is put off, the others must not be recalled again and again.
+    if !trails.rerouted.has(key) {
+        let keys = if holds_queue { remote_keys(store) } else { keys & remote_keys(store) };
+        reroute(storage, queue, keys);
+    }
     Err(if holds_queue { Wait::Queue } else { Wait::Key })
+}
+
+/// A message has come home. If its key still has an owner here, the brokers disagree, as behind a half-open link. The key then pauses,
+/// so that its messages do not go back and forth at full speed.
+pub(super) fn note_returned(state: &mut State, queue: StoreKey, id: EventId) {
+    let Some(key) = key_of(state, queue, id).filter(|key| remote_keys(&state.stores[queue]).has(*key)) else {
+        return;
+    };
+    let (keys, until) = &mut state.links.trails.entry(queue).or_default().bounced;
+    if keys.is_empty() {
+        *until = state.now.mono + ASK_AGAIN_MS;
+    }
+    keys.insert(key);
+}
+
+/// Ends the pause of the keys that have lost their owners, or of all if its time is over.
+pub(super) fn review_bounced(broker: &mut Broker, queue: StoreKey) {
+    let State { links, stores, now, .. } = &mut broker.storage.state;
+    let Some((keys, until)) = links.trails.get_mut(&queue).map(|trails| &mut trails.bounced) else { return };
+    let left = if now.mono < *until { *keys & remote_keys(&stores[queue]) } else { KeySet::default() };
+    if std::mem::replace(keys, left) != left {
+        agree::dispatch_again(broker, queue);
+    }
 }
 
 /// The route over a connection has skipped a message for a remote owner, because another route is better for it.
@@ -504,6 +534,8 @@ pub(super) fn review(broker: &mut Broker, queue: StoreKey) -> Rerouted {
         if is_restarting || is_cut_off {
             early = early | trail.keys;
         }
+        // A further recall would not end the claim for which these are returning, as at a hub that is cut off.
+        early = early | trail.returning;
     }
     // So may a broker behind it.
     if !trails.rerouted.is_empty() && now.mono < trails.since + GRACE_MS && network.has_lost_brokers() {
@@ -523,6 +555,9 @@ pub(super) fn forget(broker: &mut Broker, queue: StoreKey, keys: KeySet) {
     let state = &mut broker.storage.state;
     let is_strict = relay::is_strict(state);
     let links = &mut state.links;
+    // The hubs of a leaf may be cut off from each other, so one that was the owner may not hear of a claim either.
+    let hubs = links.table.values().filter(|link| links.is_leaf() && link.conn.is_some());
+    let hubs: Vec<BrokerId> = hubs.filter_map(Link::peer).collect();
     let Some(trails) = links.trails.get_mut(&queue) else { return };
     let was_waiting = !(trails.rerouted & keys).is_empty();
     trails.rerouted = trails.rerouted - keys;
@@ -532,7 +567,7 @@ pub(super) fn forget(broker: &mut Broker, queue: StoreKey, keys: KeySet) {
     });
     // An owner of release 0.3 makes no claim for a recall.
     let awaits_relay = |trail: &&Trail| {
-        let is_relay = |owner| links.named_brokers.get(&trail.to) != Some(&owner);
+        let is_relay = |owner| links.named_brokers.get(&trail.to) != Some(&owner) || hubs.contains(&owner);
         let claims = |owner| links.network.as_ref().is_some_and(|it| it.follows_recalls(owner));
         is_strict
             && trail.presence.0 == Presence::InCircle
