@@ -3,7 +3,8 @@
 //! the engine and nothing else.
 
 use postroad_engine::ReplayError;
-use postroad_engine::{Command, Engine, Now, Output, Snapshot, Step};
+use postroad_engine::admin::{Response, StatusView};
+use postroad_engine::{Command, Effect, Engine, Now, Output, Snapshot, Step};
 use postroad_model::settings::BrokerSettings;
 use postroad_record::{Format, FramePlace};
 
@@ -202,7 +203,19 @@ impl Twin {
             return;
         }
         let count = effects.len().max(out.effects.len());
-        let text = |effects: &[(Step, _)], at: usize| effects.get(at).map(|effect| format!("{effect:?}"));
+        let text = |effects: &[(Step, Effect)], at: usize| {
+            let (step, effect) = effects.get(at)?;
+            // The memory estimates of a status depend on when pages are packed, which differs on purpose.
+            if let Effect::AdminReply { result, .. } = effect
+                && let Ok(Response::Status(status)) = &**result
+            {
+                return Some(format!(
+                    "{step:?} {:?}",
+                    StatusView { budgets: Vec::new(), ..(**status).clone() }
+                ));
+            }
+            Some(format!("{step:?} {effect:?}"))
+        };
         self.difference = (0..count).find_map(|at| {
             let (own, other) = (text(&effects, at), text(&out.effects, at));
             (own != other).then(|| format!("{own:?} instead of {other:?}"))

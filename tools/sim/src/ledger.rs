@@ -633,7 +633,8 @@ impl Ledger {
     /// The queue of a shared object.
     #[must_use]
     pub fn backlog(&self, object: ObjectKey) -> Option<&Store> {
-        self.stores.get(self.backlogs.get(&object)?)
+        // Another store may have the key of a deleted backlog.
+        self.stores.get(self.backlogs.get(&object)?).filter(|store| store.backlog_of() == Some(object))
     }
 
     /// The queue of the native object of this name, if its type is `shared`.

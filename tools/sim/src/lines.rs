@@ -212,7 +212,13 @@ impl World {
             // Of those that others returned some are new to this consumer.
             Place::Object(channel, owner, name) => {
                 let object = self.ledger.object(channel, owner.as_deref(), name);
+                // An event that waited for a full expiry queue comes late if its channel gives it more time.
+                let store = self.ledger.named(channel);
+                let event =
+                    store.zip(received.event).and_then(|(store, id)| Some((store, store.events.get(&id)?)));
                 object.is_some_and(|object| object.settings.object_type == ObjectType::Exclusive)
+                    && !event
+                        .is_some_and(|(store, event)| store.may_have_expired(&event.stored, self.latest.wall))
             }
             _ => true,
         };

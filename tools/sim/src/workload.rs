@@ -51,6 +51,8 @@ pub fn operate(world: &mut World, names: &mut Catalogue) {
             let Some((client, _)) = world.seats[seat].live.as_mut() else { return };
             // What it holds comes back flagged: a program may have seen it (AM-14).
             client.close();
+            // The broker rolls back at once, and may redeliver before this client has its answer.
+            client.txns.open.iter().for_each(|open| world.shadow.enlisted.end(open));
         }
         _ => publish(world, names, seat),
     }

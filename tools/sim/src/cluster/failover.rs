@@ -170,5 +170,7 @@ fn next_leader(cluster: &mut Cluster) -> Result<Broker, Violation> {
         cluster.phantom = faults::phantom(&broker, cluster.config.sabotage);
         return Ok(broker);
     }
-    Err(Violation::new("back", "no member is elected"))
+    let groups = cluster.machines.iter().map(Machine::group);
+    let seen: Vec<_> = groups.map(|group| group.map(|group| (group, group.vote(), group.end()))).collect();
+    Err(Violation::new("back", format!("no member is elected: {seen:?}")))
 }

@@ -91,6 +91,13 @@ impl Machine {
         Ok(())
     }
 
+    /// A member that has a state of its own starts on that again when its leader is gone, as the server does.
+    pub(super) fn give_up_fetching(&mut self) {
+        if matches!(self.role, Role::Fetches(vote, _) if vote != Vote::default()) {
+            self.role = Role::Down;
+        }
+    }
+
     /// The process dies, with loss of power or without.
     pub(super) fn die(&mut self, random: &mut Random) {
         self.role = Role::Down;

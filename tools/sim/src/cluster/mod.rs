@@ -164,7 +164,7 @@ impl Cluster {
     /// The leader admits a machine, and gives it the state.
     fn equip(&mut self, at: usize) {
         let Ok([machine, leader]) = self.machines.get_disjoint_mut([at, self.serving]) else { return };
-        let Role::Leads(broker) = &mut leader.role else { return };
+        let Role::Leads(broker) = &mut leader.role else { return machine.give_up_fetching() };
         let Some((term, safe)) = broker.group().and_then(|group| Some((group.leading()?, group.safe())))
         else {
             return;

@@ -261,7 +261,12 @@ fn check_drained(network: &mut Network) -> Result<(), Violation> {
 fn lose(network: &mut Network, hub: usize) {
     network.kill(hub);
     let held = network.accounts[hub].numbers_in(|_| true);
-    network.deliveries.iter_mut().for_each(|deliveries| deliveries.excuse(&held));
+    let others = (0..NAMES.len()).filter(|at| *at != hub);
+    let elsewhere: Vec<_> = others.map(|at| (NAMES[at], network.accounts[at].numbers_in(|_| true))).collect();
+    if let Some(deliveries) = &mut network.deliveries {
+        deliveries.excuse(&held);
+        deliveries.note_lost_entry(hub, &elsewhere);
+    }
 }
 
 fn link_branches(network: &mut Network, hub: usize) {

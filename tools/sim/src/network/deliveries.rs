@@ -8,6 +8,8 @@
 use super::Network;
 use crate::check::Violation;
 use crate::client::{Held, Place, Saw};
+use crate::messages::Messages;
+use postroad_engine::Effect;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A message that a client has sent.
@@ -39,11 +41,45 @@ pub(super) struct Deliveries {
     keeps_order: bool,
     sent: BTreeMap<u64, Sent>,
     queues: BTreeMap<String, Queue>,
+    /// The messages that each broker has sent to a consumer, and that have not arrived there.
+    in_flight: BTreeSet<(usize, u64)>,
+    /// The messages whose order is not checked: a crash has cut off their first delivery, or their entry broker is lost.
+    unordered: BTreeSet<u64>,
 }
 
 impl Deliveries {
-    pub(super) const fn new(keeps_order: bool) -> Self {
-        Self { keeps_order, sent: BTreeMap::new(), queues: BTreeMap::new() }
+    pub(super) fn new(keeps_order: bool) -> Self {
+        let (in_flight, unordered) = (BTreeSet::new(), BTreeSet::new());
+        Self { keeps_order, sent: BTreeMap::new(), queues: BTreeMap::new(), in_flight, unordered }
+    }
+
+    /// Notes the deliveries among the effects of a broker.
+    pub(super) fn note_effects(&mut self, at: usize, effects: &[Effect], messages: &Messages) {
+        for effect in effects {
+            // The client reports a message that can't be read.
+            if let Effect::Deliver(delivery) = effect
+                && let Ok(received) = messages.read(&delivery.message.bare())
+            {
+                self.in_flight.insert((at, received.number));
+            }
+        }
+    }
+
+    pub(super) fn note_crash(&mut self, at: usize) {
+        self.unordered.extend(self.in_flight.extract_if(.., |(it, _)| *it == at).map(|(_, number)| number));
+    }
+
+    /// An entry broker is lost, and each other broker holds these messages. Only the entry broker could merge the parts of a key.
+    pub(super) fn note_lost_entry(&mut self, entry: usize, held: &[(&str, BTreeSet<u64>)]) {
+        let mut parts = BTreeMap::<_, BTreeMap<&str, Vec<u64>>>::new();
+        for (broker, number) in held.iter().flat_map(|(at, numbers)| numbers.iter().map(move |it| (*at, *it)))
+        {
+            if let Some(sent) = self.sent.get(&number).filter(|sent| sent.entry == entry) {
+                parts.entry((sent.queues, &sent.key)).or_default().entry(broker).or_default().push(number);
+            }
+        }
+        let divided = parts.into_values().filter(|parts| parts.len() > 1);
+        self.unordered.extend(divided.flat_map(BTreeMap::into_values).flatten());
     }
 
     pub(super) fn note_sent(
@@ -83,7 +119,7 @@ impl Deliveries {
                 format!("message {number} of {name} comes again after its acknowledgement was confirmed");
             return Err(Violation::new("once", text));
         }
-        let is_first = queue.delivered.insert(number);
+        let is_first = queue.delivered.insert(number) && !self.unordered.contains(&number);
         let Some(key) = sent.key.as_ref().filter(|_| is_first && self.keeps_order) else { return Ok(()) };
         match queue.latest.insert((key.clone(), sent.entry), number) {
             Some(later) if later > number => {
@@ -123,11 +159,14 @@ pub(super) fn observe(network: &mut Network, at: usize, saw: Saw) -> Result<(), 
             deliveries.sent.entry(number).and_modify(|sent| sent.is_confirmed = true);
             network.confirmed(number, &store);
         }
-        // The broker takes back what reaches a link that is being detached, and no application sees it.
-        Saw::Delivered { link, .. } if client.is_leaving(link) => {}
         Saw::Delivered { link, delivery, payload, .. } => {
             let number =
                 network.messages.read(&payload).map_err(|text| Violation::new("content", text))?.number;
+            deliveries.in_flight.remove(&(at, number));
+            if client.is_leaving(link) {
+                // The broker takes back what reaches a link that is being detached, and no application sees it.
+                return Ok(());
+            }
             let Some(receiver) = client.receiver(link) else { return Ok(()) };
             receiver.held.insert(delivery, Held { number, event: None });
             let Place::Queue(name) = receiver.wanted.place.clone() else { return Ok(()) };

@@ -72,15 +72,17 @@ impl Ledger {
         ))
     }
 
-    /// Of a broker's disk only so much is `left`. A copy of a publication that only passes there excuses nothing.
+    /// Of a broker's disk only so much is `left`. A copy of a publication that only passes there excuses nothing,
+    /// but a leaf keeps its own in the queues to its hubs (NET-1504).
     /// A message whose store was lost lies in a queue `salvaged.N`, of which the operator was told: no consumer is owed it.
-    pub(super) fn lose_disk(&mut self, at: usize, account: &Account, left: &Account) {
-        let lost = |is_meant: fn(&str) -> bool| {
+    pub(super) fn lose_disk(&mut self, (at, is_leaf): (usize, bool), account: &Account, left: &Account) {
+        let lost = |is_meant: &dyn Fn(&str) -> bool| {
             &account.numbers_in(is_meant)
                 - &left.numbers_in(|name| is_meant(name) && !name.starts_with("salvaged."))
         };
-        let (held, kept) = (lost(|name| !is_keeping(name) && !name.starts_with("$join/")), lost(is_keeping));
-        let (any, copies) = (lost(|_| true), account.kept_beyond(left));
+        let held = lost(&|name| !is_keeping(name) && !name.starts_with("$join/"));
+        let kept = lost(&|name| is_keeping(name) || (is_leaf && name.starts_with("$join/")));
+        let (any, copies) = (lost(&|_| true), account.kept_beyond(left));
         for (&(number, to), debt) in &mut self.owed {
             let answers_for = match debt.kind {
                 Kind::Message => &any,

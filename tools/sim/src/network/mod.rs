@@ -254,6 +254,7 @@ impl Network {
         }
         for (conn, mut effects) in ready {
             effects.retain(|effect| self.distortion.lets_pass(at, effect));
+            self.deliveries.iter_mut().for_each(|it| it.note_effects(at, &effects, &self.messages));
             let clients = self.seats[at].live.iter_mut().map(|(_, line)| &mut line.end);
             let wires = self.wires.iter_mut().flat_map(|wire| wire.ends.iter_mut().flatten());
             let wires = wires.filter(|(node, _)| *node == at).map(|(_, end)| end);
@@ -337,6 +338,7 @@ impl Network {
         self.note(|| format!("{name} dies"));
         self.nodes[at].die(&mut self.random);
         self.seats[at].live = None;
+        self.deliveries.iter_mut().for_each(|deliveries| deliveries.note_crash(at));
         for wire in &mut self.wires {
             if let Some(end) = wire.end_of(at) {
                 wire.ends[end] = None;

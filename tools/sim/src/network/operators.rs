@@ -276,7 +276,11 @@ impl Operator<'_> {
     fn lose_disk(&mut self, at: usize) -> Result<(), Violation> {
         self.kill(at)?;
         let Network { ledger, accounts, .. } = &mut *self.network;
-        ledger.get_or_insert_default().lose_disk(at, &accounts[at], &Account::default());
+        ledger.get_or_insert_default().lose_disk(
+            (at, self.leaf == Some(at)),
+            &accounts[at],
+            &Account::default(),
+        );
         self.has_heard[at] = false;
         Ok(())
     }
@@ -356,7 +360,11 @@ impl Operator<'_> {
             Err(violation) => return Err(violation),
         };
         if is_excused {
-            network.ledger.get_or_insert_default().lose_disk(at, &before, &network.accounts[at]);
+            network.ledger.get_or_insert_default().lose_disk(
+                (at, self.leaf == Some(at)),
+                &before,
+                &network.accounts[at],
+            );
             // A salvage that has lost the id yields a new broker.
             self.was_replaced[at] |= network.accounts[at].id != before.id;
             self.has_heard[at] = false;
