@@ -132,7 +132,7 @@ fn dispatch(command: &str, rest: &[String]) -> Result<bool, Failure> {
         "mqi" => return Ok(mqi::run(&workspace, rest).map(|()| true)?),
         "pgo" => return Ok(pgo::run(&workspace).map(|()| true)?),
         "parity" => return Ok(interop::parity(&workspace, rest)?),
-        "sim" => return Ok(sim::run(rest)?),
+        "sim" => return Ok(sim::run(&workspace, rest)?),
         "help" | "--help" | "-h" => {
             print!("{USAGE}");
             return Ok(true);

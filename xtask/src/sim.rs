@@ -29,13 +29,15 @@ pub(crate) const TWIN_PIECES: usize = 4;
 
 /// Builds the simulator.
 pub(crate) fn build(workspace: &Workspace) -> Result<(), String> {
-    run::must(rust::cargo(workspace).args(["build", "--quiet", "--release", "--package", "postroad-sim"]))
+    // With the features of the whole workspace it shares its crates with the release build.
+    let arguments = ["build", "--quiet", "--release", "--locked", "--workspace", "--bin", "postroad-sim"];
+    run::must(rust::cargo(workspace).args(arguments))
 }
 
 /// Runs a row of [`LONG`].
-pub(crate) fn long(line: &str, report: &mut Report) -> Result<(), String> {
+pub(crate) fn long(workspace: &Workspace, line: &str, report: &mut Report) -> Result<(), String> {
     let arguments: Vec<String> = line.split(' ').map(str::to_owned).collect();
-    report.step(&format!("sim {line}"), run(&arguments)?);
+    report.step(&format!("sim {line}"), run(workspace, &arguments)?);
     Ok(())
 }
 
@@ -91,9 +93,7 @@ fn optimised_tests(workspace: &Workspace, name: &str) -> Command {
 }
 
 /// Runs the simulator with these arguments; true if no promise was broken.
-pub(crate) fn run(arguments: &[String]) -> Result<bool, String> {
-    let cargo = std::env::var("CARGO").unwrap_or_else(|_| String::from("cargo"));
-    let mut command = Command::new(cargo);
-    command.args(["run", "--quiet", "--release", "--package", "postroad-sim", "--"]).args(arguments);
-    run::status(&mut command)
+pub(crate) fn run(workspace: &Workspace, arguments: &[String]) -> Result<bool, String> {
+    build(workspace)?;
+    run::status(Command::new(workspace.cargo_target().join("release").join("postroad-sim")).args(arguments))
 }

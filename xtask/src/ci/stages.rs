@@ -139,7 +139,7 @@ fn add_long(stages: &mut Stages) {
     stages.add("sim checkers", sim::checkers);
     stages.add("simulator build", |workspace, _| sim::build(workspace));
     for (name, arguments) in sim::LONG {
-        stages.add(*name, move |_, report| sim::long(arguments, report));
+        stages.add(*name, move |workspace, report| sim::long(workspace, arguments, report));
     }
     stages.add("a thousand brokers", sim::large_networks);
     for piece in 1..=sim::TWIN_PIECES {
