@@ -238,7 +238,7 @@ def test_a_refused_login_or_address_and_a_full_queue_hold_up_no_other(near, far)
     (near.folder / "password").write_text("guest")
     await_words(near, "amqp:not-found")
     # RabbitMQ 3 has no word for a full queue, and drops the connection.
-    await_words(near, {Artemis: "full", RabbitMq: "connection", RabbitMq4: "rejects"}[type(far)])
+    await_words(near, {Artemis: "full", RabbitMq: "connection", RabbitMq4: "rejected"}[type(far)])
     put(near.connect(), "good", ["passes"])
     eventually(lambda: near.depth("good", "queues"), 0, START_S)
     empty(far, "good", ["passes"])
