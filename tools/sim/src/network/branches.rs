@@ -228,7 +228,12 @@ type Check = fn(&mut Network) -> Result<(), Violation>;
 fn drain(network: &mut Network, plan: &Plan, check: Check) -> Result<(), Violation> {
     let mut checked = Ok(());
     // A slow line may need minutes to bring a backlog home, and as long to bring it to the consumers.
-    let rounds = if network.pace == usize::MAX { PATIENCE } else { 6 * PATIENCE };
+    // Control traffic takes most of the slowest one, which carries 400 bytes a second.
+    let rounds = match network.pace {
+        usize::MAX => PATIENCE,
+        ..=200 => 12 * PATIENCE,
+        _ => 6 * PATIENCE,
+    };
     for _ in 0..rounds {
         for _ in 0..10 {
             for at in 0..SENDER {
