@@ -182,8 +182,8 @@ fn share(world: &mut World) -> Result<(), Violation> {
         }
         settle_down(world)?;
     }
-    let sent = 11;
-    for _ in 0..sent {
+    let before = world.tally.confirmed;
+    for _ in 0..11 {
         let (number, bytes) = world.messages.probe(0);
         let Some((client, _)) = world.seats[0].live.as_mut() else { continue };
         client.send(client.senders.len().saturating_sub(1), number, &channel, bytes, false);
@@ -193,7 +193,9 @@ fn share(world: &mut World) -> Result<(), Violation> {
         let client = world.seats[seat].live.as_ref().map(|(client, _)| client);
         client.and_then(|client| client.receivers.last()).map_or(0, |receiver| receiver.held.len())
     };
-    shared::check_shares(&consumers.map(share), sent)?;
+    // A broker with a few kilobytes of memory may refuse some.
+    let confirmed = usize::try_from(world.tally.confirmed - before).unwrap_or(usize::MAX);
+    shared::check_shares(&consumers.map(share), confirmed)?;
     for seat in consumers {
         world.lose(seat);
     }
