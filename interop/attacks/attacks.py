@@ -219,7 +219,7 @@ def plain_links_that_end_at_once(scene):
 
 
 def queues_made_by_first_use(scene):
-    messages = (message(durable=True, to=f"queue://{number:0200}") for number in range(60_000))
+    messages = (message(durable=True, to=f"queue://{number:0200}") for number in range(70_000))
     assert scene.amqp().send_to(None).send(messages) > 0
     assert scene.broker.api.raw("GET", "/metrics").status == 200
 
