@@ -256,3 +256,34 @@ def test_an_import_keeps_its_connection_while_its_input_pauses(make_broker):
             receiver.nothing(within=0.5)
         importer.communicate('{"body": "second"}\n', timeout=60)
     assert importer.returncode == 0 and receiver.accept(1) == ["second"]
+
+
+@pytest.mark.parametrize("command_line", ["queue export jobs", "browse jobs --json", "receive jobs --count 8 --json"])
+def test_a_command_keeps_its_connection_while_its_output_pauses(make_broker, command_line):
+    words = command_line.split()
+    broker = make_broker('[limits]\nidle_timeout = "2s"\n')
+    broker.queues("jobs", "quiet")
+    broker.connect().sender("jobs").send_all(["x" * 100_000] * 8)
+    with subprocess.Popen([BINARY, *words, "--url", broker.api.root], stdout=subprocess.PIPE, text=True) as command:
+        first = command.stdout.readline()
+        receiver = broker.connect().receiver("quiet")
+        for _ in range(10):
+            receiver.nothing(within=0.5)
+        lines = [first, *command.stdout]
+    assert command.returncode == 0 and len(lines) == 8
+    assert broker.depth("jobs", "queues") == (0 if words[0] == "receive" else 8)
+
+
+def test_an_export_reads_a_bounded_amount_ahead_of_its_output(broker):
+    size, count = 1 << 20, 200
+    broker.queues("jobs", "quiet")
+    must(broker, "send", "jobs", "--size", size, "--count", count)
+    with subprocess.Popen([BINARY, "queue", "export", "jobs", "--url", broker.api.root], stdout=subprocess.PIPE) as export:
+        export.stdout.readline()
+        broker.connect().receiver("quiet").nothing(within=5)
+        with open(f"/proc/{export.pid}/status") as status:
+            peak = next(int(line.split()[1]) << 10 for line in status if line.startswith("VmHWM"))
+        # More than was read ahead, so transfers have resumed.
+        is_whole = [export.stdout.readline().endswith(b"}\n") for _ in range(50)]
+        export.kill()
+    assert all(is_whole) and peak < size * count * 3 // 4

@@ -51,6 +51,8 @@ pub(crate) struct Session {
     /// How many transfers the peer may send now.
     incoming_left: u32,
     incoming_window: u32,
+    /// The incoming window is not reopened.
+    is_paused: bool,
 
     /// The highest handle that the peer takes.
     pub(crate) remote_handle_max: u32,
@@ -101,6 +103,7 @@ impl Session {
             next_incoming: Serial::new(0),
             incoming_left: incoming_window,
             incoming_window,
+            is_paused: false,
             remote_handle_max: u32::MAX,
             handles: NumberPool::default(),
             input: NumberMap::new(),
@@ -139,19 +142,24 @@ impl Session {
     pub(crate) fn take_transfer(&mut self) -> Result<(), PeerMisbehaved> {
         self.incoming_left = self.incoming_left.checked_sub(1).ok_or(PeerMisbehaved::WindowViolated)?;
         self.next_incoming = self.next_incoming.next();
-        if self.incoming_left <= self.incoming_window / 2 {
-            self.flow_due = true;
-        }
+        self.check_window();
         Ok(())
+    }
+
+    /// Schedules a flow frame if half of the incoming window is used.
+    const fn check_window(&mut self) {
+        self.flow_due |= self.incoming_left <= self.incoming_window / 2 && !self.is_paused;
     }
 
     /// The session's part of a flow frame. The window that it states is open from then on.
     pub(crate) fn flow(&mut self) -> Flow {
         self.flow_due = false;
-        self.incoming_left = self.incoming_window;
+        if !self.is_paused {
+            self.incoming_left = self.incoming_window;
+        }
         Flow {
             next_incoming_id: self.remote_channel.map(|_| self.next_incoming.get()),
-            incoming_window: self.incoming_window,
+            incoming_window: self.incoming_left,
             next_outgoing_id: self.next_outgoing.get(),
             outgoing_window: OUTGOING_WINDOW,
             ..Flow::default()
@@ -218,6 +226,15 @@ impl Connection {
     }
 
     /// Sends `end` and drops the links; the session stays until the peer has ended too.
+    /// Stops or resumes reopening the incoming window of a session. The peer can still use the part that is open, and all other
+    /// frames pass (part 2, section 2.5.6).
+    pub fn pause_transfers(&mut self, id: SessionId, is_paused: bool) {
+        let Some(session) = self.session_mut(id) else { return };
+        session.is_paused = is_paused;
+        session.check_window();
+        self.touch(id);
+    }
+
     pub(crate) fn end_session(&mut self, id: SessionId, error: Option<AmqpError>) {
         self.flush_disposition(id);
         self.write_with_error(id, error, |error| End { error });

@@ -115,6 +115,16 @@ impl Client {
         self.handle.shared.lock().open.as_deref().cloned().unwrap_or_default()
     }
 
+    /// Limits the bytes of received messages that the application has not taken yet; credit limits only their number. Above the
+    /// limit, the broker can send only the rest of the [session window](ConnectOptions::incoming_window), and heartbeats continue.
+    /// All receivers of the connection share the limit, so one that is not read stalls the others.
+    pub fn limit_read_ahead(&self, bytes: usize) {
+        self.handle.shared.act(|state| {
+            state.max_unread = Some(bytes);
+            state.check_read_ahead();
+        });
+    }
+
     /// Attaches a link for sending. An empty address is the anonymous one: each message says in `to` where it goes.
     ///
     /// # Errors

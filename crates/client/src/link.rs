@@ -78,6 +78,7 @@ fn abandon(connection: &Handle, id: LinkId, close: bool) {
             let _ = state.connection.detach(id, close, None);
             state.touch();
         }
+        state.check_read_ahead();
     });
 }
 

@@ -76,6 +76,8 @@ pub(crate) struct ReceiverState {
     /// Deliveries that the broker has settled after us and nobody has asked for; collected only if `second`.
     settled: VecDeque<RangeInclusive<u64>>,
     queue: VecDeque<Delivery>,
+    /// Bytes of payload in `queue`.
+    unread: usize,
     /// A delivery of which more pieces are to come.
     partial: Option<(Delivery, BytesMut)>,
 }
@@ -109,6 +111,7 @@ impl ReceiverState {
 
     fn add(&mut self, delivery: Delivery) {
         self.received = delivery.number + 1;
+        self.unread += delivery.payload.len();
         self.queue.push_back(delivery);
     }
 
@@ -171,6 +174,21 @@ impl State {
             }
         }
         waiters.wake();
+        self.check_read_ahead();
+    }
+
+    /// Pauses the broker's transfers while the receivers hold more unread bytes than the limit, and resumes them afterwards.
+    pub(crate) fn check_read_ahead(&mut self) {
+        let (Some(limit), Some(session)) = (self.max_unread, self.session) else { return };
+        let unread = self.links.values().map(|link| match &link.end {
+            LinkEnd::Receiver(receiver) if !link.abandoned => receiver.unread,
+            _ => 0,
+        });
+        let is_paused = unread.sum::<usize>() > limit;
+        if std::mem::replace(&mut self.is_paused, is_paused) != is_paused {
+            self.connection.pause_transfers(session, is_paused);
+            self.touch();
+        }
     }
 
     /// The broker has settled a range of deliveries: with receiver-settle-mode second, its word that they are done.
@@ -205,12 +223,13 @@ impl State {
     fn take(&mut self, id: LinkId, max: usize, into: &mut Vec<Delivery>) -> Result<Option<usize>, Error> {
         let receiver = self.receiver(id)?;
         let count = receiver.queue.len().min(max);
-        into.extend(receiver.queue.drain(..count));
+        into.extend(receiver.queue.drain(..count).inspect(|taken| receiver.unread -= taken.payload.len()));
         if count == 0 && receiver.take_drained() {
             return Ok(None);
         }
         receiver.taken = receiver.queue.front().map_or(receiver.received, |next| next.number);
         self.top_up(id);
+        self.check_read_ahead();
         if count == 0 {
             self.usable(id)?;
         }

@@ -54,6 +54,10 @@ pub(crate) struct State {
     waiters: Waiters,
     /// The task with the socket.
     pub(crate) driver: Option<Waker>,
+    /// See [`Client::limit_read_ahead`](crate::Client::limit_read_ahead).
+    pub(crate) max_unread: Option<usize>,
+    /// The session's window is not reopened, because of that limit.
+    pub(crate) is_paused: bool,
     /// The engine has something to write.
     dirty: bool,
 }
@@ -69,6 +73,8 @@ impl Shared {
             links: BTreeMap::new(),
             waiters: Waiters::default(),
             driver: None,
+            max_unread: None,
+            is_paused: false,
             dirty: false,
         };
         Self { state: Mutex::new(state), start }

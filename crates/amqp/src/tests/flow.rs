@@ -238,6 +238,22 @@ fn incoming_window_opens_by_itself() {
 }
 
 #[test]
+fn a_paused_session_reopens_its_window_only_when_it_resumes() {
+    let (mut script, session) = Script::session_of(Config { incoming_window: 4, ..named("server") });
+    let link = script.link(Role::Sender, 0);
+    script.engine.flow_receiver(link, 100, false).unwrap();
+    assert_eq!(script.expect_flow().incoming_window, 4);
+    script.engine.pause_transfers(session, true);
+    (0..3).for_each(|id| script.send_payload(0, &transfer(0, id), b"x"));
+    script.expect_nothing();
+    script.engine.flow_receiver(link, 200, false).unwrap();
+    assert_eq!(script.expect_flow().incoming_window, 1);
+    script.engine.pause_transfers(session, false);
+    let flow = script.expect_flow();
+    assert_eq!((flow.next_incoming_id, flow.incoming_window), (Some(3), 4));
+}
+
+#[test]
 fn messages_are_cut_to_the_frame_and_come_in_pieces() {
     let server = Config { max_frame_size: 512, ..named("server") };
     let (mut pair, sender, receiver) = sender_of_client(named("client"), server);

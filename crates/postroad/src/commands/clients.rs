@@ -128,13 +128,8 @@ impl ClientCommand {
     }
 }
 
-/// Runs a command on a runtime of its own, on this thread.
+/// Runs a command. Its input and output can block this thread, so a second one serves the connection and its heartbeats.
 fn block_on(command: impl Future<Output = Result<(), Failure>>) -> Result<(), Failure> {
-    runtime()?.block_on(command)
-}
-
-/// Runs a command that may block its thread for long. A second thread serves the connection, which would otherwise time out.
-fn block_on_own_thread(command: impl Future<Output = Result<(), Failure>>) -> Result<(), Failure> {
     let runtime = runtime()?;
     std::thread::scope(|scope| {
         let (_running, ended) = tokio::sync::oneshot::channel::<()>();

@@ -14,6 +14,11 @@ use postroad_api::Session;
 use postroad_model::url::UrlParts;
 use postroad_tls::Trust;
 
+/// Bytes of unread messages above which a command pauses the broker's transfers.
+const READ_AHEAD: usize = 8 << 20;
+/// Frames of up to 64 KiB that can still arrive then.
+const WINDOW_FRAMES: u32 = 512;
+
 /// Where the broker is.
 #[derive(Clone, Debug, Args)]
 #[command(next_help_heading = "Connection")]
@@ -153,7 +158,14 @@ impl ConnectArgs {
 
     /// Connects. With an HTTP URL, AMQP runs over that same port, unless a proxy refuses WebSocket.
     pub(super) async fn connect(&self) -> Result<Client, Failure> {
-        let options = self.options();
+        // Commands have one receiver at most, and their output can be slower than the network.
+        let options = ConnectOptions { incoming_window: WINDOW_FRAMES, ..self.options() };
+        let client = self.connect_with(options).await?;
+        client.limit_read_ahead(READ_AHEAD);
+        Ok(client)
+    }
+
+    async fn connect_with(&self, options: ConnectOptions) -> Result<Client, Failure> {
         if let Some(http) = &self.target.0.http {
             match Client::connect_websocket(&options, &format!("{}/ws", UrlParts::of(&http.root).path)).await
             {

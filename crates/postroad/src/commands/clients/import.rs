@@ -19,7 +19,7 @@ use super::connect::ConnectArgs;
 use super::failure::{Failure, failed};
 use super::json_body::Split;
 use super::json_line::{Line, is_restored};
-use super::{block_on_own_thread, json_line, show};
+use super::{block_on, json_line, show};
 use crate::commands::api::ApiArgs;
 use crate::commands::print::{self, Form};
 
@@ -48,7 +48,7 @@ impl ImportArgs {
         };
         let input = input
             .map_err(|error| Failure::usage(format!("{} can't be read: {error}", self.file.display())))?;
-        block_on_own_thread(async {
+        block_on(async {
             let client = connect.connect().await?;
             if client.peer().properties.is_none_or(|all| all.get("postroad:instance").is_none()) {
                 eprintln!(

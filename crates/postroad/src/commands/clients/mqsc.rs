@@ -28,7 +28,7 @@ impl MqscArgs {
         let text = postroad_text::input(&self.file).and_then(postroad_text::text_or_latin1);
         let text = text.map_err(|error| invalid(error.to_string()))?;
         let commands = script(&text).map_err(|fault| invalid(fault.to_string()))?;
-        super::block_on_own_thread(self.run_all(commands))
+        super::block_on(self.run_all(commands))
     }
 
     async fn run_all(&self, commands: Vec<(usize, postroad_mqsc::Result<Command>)>) -> Result<(), Failure> {

@@ -103,7 +103,6 @@ impl ExportArgs {
             };
             let written = write_file(path, async |file| {
                 let mut written = write_all(receiver, file).await?;
-                // The requests to other brokers block, so this connection would miss its heartbeats.
                 client.close().await?;
                 written.add(others, file)?;
                 Ok(written)
