@@ -258,3 +258,16 @@ def test_the_monitor_starts_only_listed_commands_and_survives_a_restart(broker, 
         refused = broker.cli("trigger-monitor", "INIT", "--commands", str(commands))
         assert refused.returncode == 2 and words in refused.stderr
     proves("TRG-8")
+
+
+def test_an_interrupted_monitor_acknowledges_every_command_that_it_started(broker, client, tmp_path):
+    commands, count, started = tmp_path / "commands.toml", 60, 0
+    # The command interrupts its monitor.
+    commands.write_text('[[command]]\nqueue = "WORK"\nrun = ["/bin/sh", "-c", "kill -INT $PPID"]\n')
+    define(broker, type="every")
+    client.sender("WORK").send_all(range(count))
+    while started < count // 2:
+        done = broker.cli("trigger-monitor", "INIT", "--commands", str(commands))
+        assert done.returncode == 0 and "started /bin/sh" in done.stderr, done.stderr
+        started += done.stderr.count("started /bin/sh")
+        eventually(lambda: broker.depth("INIT", "queues"), count - started)

@@ -225,7 +225,6 @@ impl Connection {
         Ok(())
     }
 
-    /// Sends `end` and drops the links; the session stays until the peer has ended too.
     /// Stops or resumes reopening the incoming window of a session. The peer can still use the part that is open, and all other
     /// frames pass (part 2, section 2.5.6).
     pub fn pause_transfers(&mut self, id: SessionId, is_paused: bool) {
@@ -235,6 +234,7 @@ impl Connection {
         self.touch(id);
     }
 
+    /// Sends `end` and drops the links; the session stays until the peer has ended too.
     pub(crate) fn end_session(&mut self, id: SessionId, error: Option<AmqpError>) {
         self.flush_disposition(id);
         self.write_with_error(id, error, |error| End { error });

@@ -307,7 +307,7 @@ impl Sender {
     }
 
     /// Sends an encoded message now; `None` when the broker's credit or the window is used up. Returns the number of
-    /// the delivery. Nothing is written before the caller waits for something.
+    /// the delivery. On a runtime with one thread, nothing is written before the caller waits.
     ///
     /// # Errors
     /// As [`send`](Self::send).

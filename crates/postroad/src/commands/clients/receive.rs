@@ -142,9 +142,11 @@ impl ReceiveArgs {
             granted += self.top_up(receiver, received, granted)?;
             let next = receiver.recv_many(&mut batch, 256);
             tokio::select! {
+                // The first poll installs the signal handler.
+                biased;
+                _ = &mut interrupted => return Ok((received, End::Interrupted)),
                 got = next => drop(got?),
                 () = silence(self.timeout) => return Ok((received, End::Silence)),
-                _ = &mut interrupted => return Ok((received, End::Interrupted)),
             }
             print_all(&batch, style)?;
             self.acknowledge(receiver, &batch)?;

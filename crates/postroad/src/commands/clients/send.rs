@@ -10,7 +10,7 @@ use postroad_client::codec::message::{Body, Header, Message, MessageId, Properti
 use postroad_client::codec::state::Outcome;
 use postroad_client::codec::value::Timestamp;
 use postroad_client::codec::{AmqpError, Encode, Fields, Map, Symbol, Value};
-use postroad_client::{NodeKind, Sender, SenderOptions};
+use postroad_client::{NodeKind, Outcomes, Sender, SenderOptions};
 use serde_json::json;
 use tokio::time::{Instant, sleep_until};
 
@@ -96,7 +96,8 @@ struct Tally {
 }
 
 impl Tally {
-    fn add(&mut self, count: u64, outcome: Outcome) {
+    fn add(&mut self, Outcomes { first, last, outcome }: Outcomes) {
+        let count = last - first + 1;
         match outcome {
             Outcome::Accepted => self.accepted += count,
             Outcome::Rejected { error } => {
@@ -141,6 +142,7 @@ impl SendArgs {
         let start = Instant::now();
         let mut tally = Tally::default();
         if let Err(failure) = self.send_all(&sender, &mut bodies, &mut tally).await {
+            std::iter::from_fn(|| sender.try_outcomes()).for_each(|outcomes| tally.add(outcomes));
             return Err(failure.and(&tally.until_now()));
         }
         let seconds = start.elapsed().as_secs_f64();
@@ -166,10 +168,7 @@ impl SendArgs {
             // Nothing may be sent: the window is full, or it is not time yet.
             let waits = next.is_some() && due.is_some_and(|due| due > Instant::now());
             tokio::select! {
-                outcomes = sender.outcomes() => {
-                    let outcomes = outcomes?;
-                    tally.add(outcomes.last - outcomes.first + 1, outcomes.outcome);
-                }
+                outcomes = sender.outcomes() => tally.add(outcomes?),
                 ready = sender.ready(), if next.is_some() && !waits => drop(ready?),
                 () = sleep_until(due.unwrap_or(start)), if waits => {}
             }

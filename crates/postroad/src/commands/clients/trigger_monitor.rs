@@ -37,17 +37,26 @@ impl TriggerMonitorArgs {
     /// Runs until Ctrl-C or a refusal. Commands that were started keep running.
     pub(super) async fn run(self) -> Result<(), Failure> {
         let commands = Commands::read(&self.commands)?;
+        let mut connected = None;
         tokio::select! {
-            result = self.monitor(&commands) => result,
-            interrupted = tokio::signal::ctrl_c() => Ok(interrupted?),
+            biased;
+            interrupted = tokio::signal::ctrl_c() => interrupted?,
+            result = self.monitor(&commands, &mut connected) => return result,
         }
+        // The acknowledgement of a started command may not be written yet. Without it, the command would start again.
+        if let Some(client) = connected {
+            client.close().await?;
+        }
+        Ok(())
     }
 
-    async fn monitor(&self, commands: &Commands) -> Result<(), Failure> {
+    async fn monitor(&self, commands: &Commands, connected: &mut Option<Client>) -> Result<(), Failure> {
         let slots = Arc::new(Semaphore::new(self.max_running.into()));
         let mut client = self.connect.connect().await?;
         loop {
-            match self.serve(&client, commands, &slots).await {
+            let served = self.serve(connected.insert(client), commands, &slots).await;
+            *connected = None;
+            match served {
                 Err(error) if is_disconnect(&error) => eprintln!("connection lost, reconnecting: {error}"),
                 ended => return Ok(ended?),
             }
