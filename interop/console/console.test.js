@@ -235,6 +235,8 @@ test('a hundred brokers and ten thousand stores stay usable', options, async () 
   }));
   const links = names.slice(1).map((b, i) => ({ a: names[Math.floor(i / 3)], b, state: 'running', there: 1, back: 1, waits: 0, since: 1, samples: [1] }));
   const answer = { name: names[0], headline: 'No problems found.', brokers, links, alarms: [], changes: [] };
+  // The page of the previous test would ask the made-up brokers at its next refresh.
+  await page.goto('about:blank');
   await page.route('**/api/v1/network', (route) => route.fulfill({ json: answer }));
   // The page's own processor time: other programs on this machine must not count.
   const tools = await page.context().newCDPSession(page);
