@@ -440,6 +440,7 @@ def test_a_drained_link_leaves_nothing_in_doubt(mesh, consumed_at_e):
     queue, sender, receiver = consumed_at_e
     send(sender, numbers(1, 5))
     eventually(lambda: mesh.held("E", queue), numbers(1, 5))
+    eventually(lambda: mesh.show_link("BE")["given"], 0)
     with mesh.asleep("E"):
         # E has room for five more, and says nothing.
         send(sender, numbers(6, 10))
