@@ -34,8 +34,11 @@ impl FromStr for Endpoint {
 }
 
 impl Endpoint {
-    /// The body of the response. Any status other than 200 is an error.
-    pub(crate) fn get(&self, path: &str, timeout: Duration) -> io::Result<String> {
+    /// The body of the response.
+    ///
+    /// # Errors
+    /// If the request fails, or its status is not 200.
+    pub fn get(&self, path: &str, timeout: Duration) -> io::Result<String> {
         let mut stream = TcpStream::connect_timeout(&self.address, timeout)?;
         stream.set_read_timeout(Some(timeout))?;
         let header =

@@ -1,8 +1,11 @@
 //! `postroad-launch`: the launcher as a program, for tests that are not written in Rust.
 
+mod cluster;
+mod members;
+
 use std::io::{self, Write};
 use std::os::unix::process::CommandExt;
-use std::process::ExitCode;
+use std::process::{ExitCode, Stdio};
 use std::time::Duration;
 
 use postroad_testkit::{Launcher, await_idle, reserve_port};
@@ -13,6 +16,9 @@ const USAGE: &str = "usage:
   postroad-launch serve BINARY DIRECTORY [ARGUMENT...]
       Becomes the broker, with the same process id. DIRECTORY holds broker.toml, data and broker.log.
       POSTROAD_TEST_COMPATIBILITY is a version, latest (the default) or unset. A value in the file takes precedence.
+      With POSTROAD_TEST_CLUSTER=1, runs a cluster of three instead, in which a follower has the file's listeners.
+  postroad-launch fault DIRECTORY rolling-restart|kill-leader
+      Injects a fault into that cluster, and waits until it has recovered.
   postroad-launch ready PID DIRECTORY HOST:PORT
       Waits until the broker's HTTP listener reports that it is ready. Otherwise prints the end of its log, and exits with 1.
   postroad-launch idle SECONDS [USER:PASSWORD@]HOST:PORT...
@@ -23,6 +29,10 @@ fn main() -> ExitCode {
     let result = match arguments.as_slice() {
         [command] if command == "ports" => ports(),
         [command, binary, directory, rest @ ..] if command == "serve" => serve(binary, directory, rest),
+        [command, parent, binary, directory, rest @ ..] if command == "member" => {
+            die_with(parent).and_then(|()| execute(binary, directory, rest, Stdio::inherit()))
+        }
+        [command, directory, fault] if command == "fault" => cluster::request_fault(directory, fault),
         [command, pid, directory, http] if command == "ready" => ready(pid, directory, http),
         [command, seconds, brokers @ ..] if command == "idle" && !brokers.is_empty() => {
             idle(seconds, brokers)
@@ -46,7 +56,24 @@ fn ports() -> io::Result<()> {
 }
 
 fn serve(binary: &str, directory: &str, arguments: &[String]) -> io::Result<()> {
-    let error = Launcher::new(binary, directory).arguments(arguments).logged_command()?.exec();
+    if std::env::var_os("POSTROAD_TEST_CLUSTER").is_some_and(|value| value == "1") {
+        return cluster::serve(binary, directory, arguments);
+    }
+    execute(binary, directory, arguments, Stdio::null())
+}
+
+/// Has the kernel kill this process when its parent exits.
+fn die_with(parent: &str) -> io::Result<()> {
+    #[cfg(target_os = "linux")]
+    rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::KILL))?;
+    if cfg!(target_os = "linux") && std::os::unix::process::parent_id() == parse::<u32>("process id", parent)? {
+        return Ok(());
+    }
+    Err(io::Error::other("a cluster member needs Linux, and a running launcher"))
+}
+
+fn execute(binary: &str, directory: &str, arguments: &[String], input: Stdio) -> io::Result<()> {
+    let error = Launcher::new(binary, directory).arguments(arguments).logged_command()?.stdin(input).exec();
     Err(io::Error::other(format!("{binary} can't be executed: {error}")))
 }
 
