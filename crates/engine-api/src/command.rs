@@ -530,6 +530,15 @@ pub enum FlowEvent {
     },
 }
 
+/// The side that is responsible for the end of a connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DisconnectCause {
+    /// The client crashed, fell silent or broke the protocol. Its unsettled deliveries are failed attempts (AK-5).
+    Client,
+    /// The broker ended it for a reason of its own, or a relay broke. No delivery attempt is used up (AK-10).
+    Broker,
+}
+
 // Each message moves a command several times, and a larger value is moved by a call of `memcpy`. Box the fields of a large variant.
 const _: () = assert!(size_of::<Command>() <= 128);
 
@@ -548,6 +557,14 @@ pub enum Command {
     Disconnect {
         /// Its number.
         conn: ConnId,
+    },
+    /// Sets the cause of a connection's end, which is the client by default. It is set in advance, because a closing handshake or
+    /// the client's next connection can end its consumers before `Disconnect` does.
+    SetDisconnectCause {
+        /// Which connection.
+        conn: ConnId,
+        /// The cause.
+        cause: DisconnectCause,
     },
     /// A client begins on a connection. Answer: `SignedOn` or `ConnectRefused`.
     SignOn {

@@ -47,6 +47,7 @@ fn need(command: &Command) -> Need<'_> {
         C::OpenConsumer { .. } | C::DeclareQueue { .. } => Need::Receive,
         C::Watch { .. } | C::WatchTemporaries { .. } | C::Xa { .. } => Need::Filtered,
         C::Disconnect { .. }
+        | C::SetDisconnectCause { .. }
         | C::SignOn { .. }
         | C::SignOff { .. }
         | C::AnnounceProducer { .. }

@@ -25,7 +25,6 @@ use crate::broker::Broker;
 use crate::channel::reader::ReaderKey;
 use crate::client::place::Placed;
 use crate::command::ConnId;
-use crate::effect::{Effect, Step};
 use crate::link::peer::identity::check_login;
 use crate::manage::configure;
 use crate::session;
@@ -702,6 +701,7 @@ impl Broker {
     /// Users, groups or entries have changed: consumers that lost their right are closed, links follow, and whoever may not
     /// connect any more is disconnected.
     pub(crate) fn review_consumers(&mut self) {
+        let mut refused = Vec::new();
         for (&conn, state) in &self.clients.conns {
             // Neighbours have a right of their own.
             let checked =
@@ -711,8 +711,11 @@ impl Broker {
                     None => self.storage.state.check_connect(&state.client.user),
                 };
             if let Err(refusal) = checked {
-                self.storage.work.emit(Step(0), Effect::HangUp { conn, refusal });
+                refused.push((conn, refusal));
             }
+        }
+        for (conn, refusal) in refused {
+            self.hang_up(conn, refusal);
         }
         let mut lost = Vec::new();
         for conn in self.clients.conns.values() {

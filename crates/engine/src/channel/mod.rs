@@ -606,6 +606,8 @@ impl State {
             && (!reader.skips_some() || self.reader_matches(key, id));
         if !wanted {
             self.index_skipped(store, reader.equality(), id);
+        } else if let Some(delayed) = reader.attempts.get(&id).filter(|it| it.not_before > self.now.mono) {
+            return Next::Wait(delayed.not_before);
         }
         let position = Position::Behind(if wanted { id } else { id + 1 });
         if let Some(reader) = self.readers.get_mut(key) {

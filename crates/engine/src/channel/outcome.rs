@@ -75,7 +75,7 @@ impl Broker {
         let store = reader.store;
         self.clients.remember_return(&self.storage.state, consumer, (store, id), back.action());
         let back = if self.storage.state.is_over(store, id) { Return::Released } else { back };
-        let Attempts { failed, counted, after } = reader.attempts.get(&id).copied().unwrap_or_default();
+        let Attempts { failed, counted, after, .. } = reader.attempts.get(&id).copied().unwrap_or_default();
         let (held, ahead) = (Tries { failed, counted }, u32::from(reader.counted_ahead.contains(&id)));
         let before = Tries { failed: failed.saturating_sub(ahead), counted };
         let object = reader.who.object().filter(|object| self.storage.state.objects.contains_key(object));
@@ -83,9 +83,11 @@ impl Broker {
             self.storage.state.store(store).and_then(|s| s.log.get(id)).is_some_and(|e| e.on_disk());
         let durable =
             on_disk && object.is_some_and(|key| self.storage.state.objects[&key].settings.persistent);
-        let back = object.map_or(back, |key| {
-            self.storage.return_at_stop(back, Place::Object(key), id, durable && ahead == 0)
-        });
+        let place = object.map(Place::Object);
+        let back = back.counted_ahead(ahead > 0);
+        if let (Return::Interrupted, Some(place)) = (back, place) {
+            self.storage.mark_interrupted(place, id, durable);
+        }
         let object = object.map(|key| &self.storage.state.objects[&key]);
         // A subscription that ends with its consumer has no dead letters.
         let endless = RedeliverySettings { max_delivery_attempts: -1, ..RedeliverySettings::default() };
@@ -99,12 +101,15 @@ impl Broker {
         } else if tries != held
             && let Some(reader) = self.storage.state.readers.get_mut(key)
         {
-            reader.attempts.insert(id, Attempts { failed, counted, after });
+            reader.attempts.insert(id, Attempts { failed, counted, after, not_before: 0 });
         }
         match fate {
             Fate::Again { delay } => {
                 if back == Return::Rejected {
                     self.storage.mark_retry(store, Source::Reader(key), (tag, id), delay);
+                }
+                if let (true, Some(place)) = (durable, place) {
+                    self.storage.record_delay(place, id, delay, counted);
                 }
                 let due = self.storage.state.now.mono.saturating_add(delay);
                 if let Some(reader) = self.storage.state.readers.get_mut(key) {

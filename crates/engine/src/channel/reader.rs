@@ -85,6 +85,8 @@ pub(crate) struct Attempts {
     pub counted: u32,
     /// The step that says so: the event is not sent again before that is durable.
     pub after: Step,
+    /// The monotonic end of a redelivery delay that began before the start; 0 for none.
+    pub not_before: u64,
 }
 
 /// A reader.

@@ -66,6 +66,8 @@ struct Marks {
     first: bool,
     /// Events up to this one may have been sent before the start.
     sent_before: EventId,
+    /// Events up to this one may have been sent on a connection that the broker has ended since.
+    interrupted: EventId,
     /// The step that says what may have been sent.
     marked: Step,
 }
@@ -126,9 +128,10 @@ impl State {
     ) -> bool {
         let id = entry.event().id;
         let (message, added) = self.with_added(message, store, id, consumer.source);
-        let Marks { failed, first, sent_before, marked } = self.marks(store, id, from);
-        let maybe_sent =
-            (id <= sent_before && entry.on_disk()) || entry.event().report_options().is_maybe_sent();
+        let Marks { failed, first, sent_before, interrupted, marked } = self.marks(store, id, from);
+        let maybe_sent = (id <= sent_before && entry.on_disk())
+            || id <= interrupted
+            || entry.event().report_options().is_maybe_sent();
         let delivery_count = failed.max(u32::from(maybe_sent));
         // Somebody may have had a dead letter before it was one, or a message at the broker that it came from.
         let moved = entry.event().extra.as_ref().is_some_and(|e| e.dead.is_some() || e.transit.is_some());
@@ -186,15 +189,17 @@ impl State {
                 failed,
                 first,
                 sent_before: store.sent_before_start,
+                interrupted: store.marked.interrupted_up_to,
                 marked: store.marked.step_for(id),
             },
             DeliveredFrom::Object { failed, first, object, after } => {
                 let object = &self.objects[&object];
                 let marked = object.marked.step_for(id).max(after);
-                Marks { failed, first, sent_before: object.sent_before_start, marked }
+                let interrupted = object.marked.interrupted_up_to;
+                Marks { failed, first, sent_before: object.sent_before_start, interrupted, marked }
             }
             DeliveredFrom::Volatile { failed, first } => {
-                Marks { failed, first, sent_before: 0, marked: Step(0) }
+                Marks { failed, first, sent_before: 0, interrupted: 0, marked: Step(0) }
             }
         }
     }

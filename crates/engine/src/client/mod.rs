@@ -8,7 +8,9 @@ pub(crate) mod budget;
 pub(crate) mod composite;
 pub(crate) mod consume;
 pub(crate) mod consumer;
+pub(crate) mod delays;
 pub(crate) mod deliver;
+mod disconnect;
 mod durable_alias;
 pub(crate) mod flow_window;
 pub(crate) mod holdings;
@@ -35,7 +37,7 @@ use crate::broker::Broker;
 use crate::client::consumer::Consumer;
 use crate::client::producer::Producer;
 use crate::collections::slots::Slots;
-use crate::command::{BRIDGE_PROTOCOL, Client, ConnId, ConsumerKey, LinkNo, ProducerKey};
+use crate::command::{BRIDGE_PROTOCOL, Client, ConnId, ConsumerKey, DisconnectCause, LinkNo, ProducerKey};
 use crate::effect::Step;
 use crate::store::temporary::Watchers;
 use postroad_model::definition::BRIDGE_CLIENT;
@@ -188,6 +190,8 @@ pub(crate) struct Conn {
     pub(crate) ended: Vec<ProducerKey>,
     /// True if its client sends everything again from the first message that found no room. No later one may get in before.
     pub(crate) stops_when_full: bool,
+    /// Who is responsible if it ends now.
+    disconnect_cause: DisconnectCause,
     /// Its wishes without effect that the log has named.
     warnings: Warnings,
     latest_topic: Option<Box<relay::LatestTopic>>,
@@ -236,6 +240,7 @@ impl Conn {
             session: None,
             ended: Vec::new(),
             stops_when_full: false,
+            disconnect_cause: DisconnectCause::Client,
             warnings: Warnings::default(),
             latest_topic: None,
         }

@@ -12,6 +12,8 @@ pub(crate) enum Return {
     Released,
     /// Its session or connection ended in order, or the broker ended its link. A program may have seen it.
     LinkEnded,
+    /// The broker ended its connection. It is marked as maybe sent, and is no failed attempt.
+    Interrupted,
     /// Its consumer says that the attempt failed.
     Failed,
     /// Its consumer has rejected it, and `retry_rejected` is set.
@@ -55,7 +57,7 @@ impl Tries {
         chance: impl FnOnce(u32) -> u32,
     ) -> (Self, Fate) {
         let counts = match back {
-            Return::Released => return (self, Fate::Again { delay: 0 }),
+            Return::Released | Return::Interrupted => return (self, Fate::Again { delay: 0 }),
             // The message is flagged as redelivered, but is not counted as failed: clients may have a limit of their
             // own.
             Return::LinkEnded => {

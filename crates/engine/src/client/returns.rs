@@ -26,7 +26,7 @@ impl Return {
             Self::Released => "released it",
             Self::LinkEnded => "disconnected without acknowledging it",
             Self::Failed => "returned it as failed",
-            Self::ConnectionLost { .. } => "lost its connection",
+            Self::ConnectionLost { .. } | Self::Interrupted => "lost its connection",
         }
     }
 }

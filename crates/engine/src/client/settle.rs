@@ -210,11 +210,14 @@ impl Broker {
         let Some(consumer) = self.clients.consumers.get_mut(key) else { return };
         let closed = consumer.close_all();
         let (store, source) = (consumer.store, consumer.source);
+        let conn = consumer.conn;
+        let cause = self.disconnect_cause(conn);
         for (at, &(tag, id)) in closed.iter().enumerate() {
             self.storage.work.end_long_step();
+            let back = how(at == 0).caused_by(cause);
             match source {
-                Source::Queue => self.return_to_queue(store, key, id, how(at == 0)),
-                Source::Reader(reader) => self.return_to_reader(reader, key, (tag, id), how(at == 0)),
+                Source::Queue => self.return_to_queue(store, key, id, back),
+                Source::Reader(reader) => self.return_to_reader(reader, key, (tag, id), back),
                 Source::Browser { .. } => {}
             }
         }
@@ -279,7 +282,7 @@ impl Broker {
     ) -> String {
         let client = self.clients.name_of(consumer);
         let what = match back {
-            Return::ConnectionLost { .. } => "lost its connection",
+            Return::ConnectionLost { .. } | Return::Interrupted => "lost its connection",
             Return::Rejected => "rejected it",
             Return::Released | Return::LinkEnded | Return::Failed => "returned it as failed",
         };

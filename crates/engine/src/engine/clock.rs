@@ -26,7 +26,9 @@ impl Storage {
         self.state.now = Now { wall: now.wall, mono: before.mono.max(now.mono) };
         self.state.stamp_time = self.state.stamp_time.max(now.wall);
         let expected = before.wall.saturating_add(self.state.now.mono - before.mono);
-        if std::mem::replace(&mut self.work.knows_time, true) && now.wall.abs_diff(expected) >= STEP_MS {
+        if !std::mem::replace(&mut self.work.knows_time, true) {
+            self.resume_delays();
+        } else if now.wall.abs_diff(expected) >= STEP_MS {
             self.follow_step(expected);
         }
     }

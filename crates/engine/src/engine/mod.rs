@@ -267,6 +267,7 @@ impl Engine {
         match command {
             Command::Connect { conn, client } => self.connect(conn, client),
             Command::Disconnect { conn } => self.disconnect(conn),
+            Command::SetDisconnectCause { conn, cause } => self.broker.set_disconnect_cause(conn, cause),
             Command::Bridge { conn, ask } => bridges::perform(&mut self.broker, conn, *ask),
             Command::SignOn { conn, client } => sign_on::sign_on(self, conn, *client),
             Command::SignOff { conn, link } => sign_on::sign_off(&mut self.broker, conn, link),
@@ -404,6 +405,7 @@ impl Engine {
             Task::Report => Reporter::new(&mut self.broker).run(),
             Task::Trigger(queue) => crate::trigger::run(&mut self.broker, queue),
             Task::Sessions => SessionManager::new(&mut self.broker).run(),
+            Task::ForgetDelays => self.storage().forget_delays(),
             Task::ClockSteps => self.review_clock_steps(),
             Task::Retire => retire::go_on_retiring(self),
             Task::ApplyPolicies => crate::manage::policies::apply_some(&mut self.broker),
@@ -523,7 +525,10 @@ impl Storage {
 }
 
 /// Whether a record only follows messages on their way, and creates or changes nothing that a client attaches to.
-const fn is_about_messages(record: &Record) -> bool {
+fn is_about_messages(record: &Record) -> bool {
+    if let Record::Fact(fact) = record {
+        return matches!(**fact, postroad_record::Fact::Delayed { .. });
+    }
     matches!(
         record,
         Record::Stored { .. }

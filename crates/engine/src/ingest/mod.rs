@@ -38,6 +38,8 @@ pub(crate) enum Source {
     Transaction(ConnId),
     /// A join or a link. A message that waits holds up all behind it, so it is taken for as long as possible.
     Forwarded,
+    /// A scheduled message repeats in the store that has admitted it.
+    Schedule,
     /// A queued program publishes.
     Command,
     /// The broker sends a report, a dead letter that goes on, or a copy for an archive.
@@ -97,13 +99,14 @@ impl Source {
             Self::Client(conn) =>      (true,  true,  true,   true,  UntilShort,      Some(conn), true,  Room::Make),
             Self::Transaction(conn) => (true,  true,  true,   true,  UntilShort,      Some(conn), true,  Room::Check),
             Self::Forwarded =>         (true,  true,  false,  true,  UntilFull,       None,       true,  Room::Make),
+            Self::Schedule =>          (true,  false, false,  true,  UntilFull,       None,       true,  Room::Make),
             Self::Command =>           (true,  true,  false,  true,  Any,             None,       true,  Room::Make),
             Self::Broker =>            (true,  true,  false,  false, Any,             None,       true,  Room::Make),
             Self::DeadLetter =>        (false, false, false,  false, UntilFullOfDead, None,       true,  Room::Make),
             Self::Refused(conn) =>     (false, false, false,  false, UntilFullOfDead, Some(conn), true,  Room::Make),
             Self::Repeated =>          (false, false, false,  false, Any,             None,       true,  Room::Make),
             Self::Rerouted =>          (false, false, false,  false, Any,             None,       false, Room::Make),
-            Self::Returned =>          (false, true,  false,  false, Any,             None,       true,  Room::Any),
+            Self::Returned =>          (false, false, false,  false, Any,             None,       true,  Room::Any),
         };
         Checks { put, size, client, keys, indexes, reserve, disk, room }
     }
@@ -168,9 +171,16 @@ impl Broker {
         source: Source,
         candidate: &Candidate<'_>,
     ) -> Result<(), Refusal> {
+        let state = &self.storage.state;
         let size = match candidate.body {
             Body::New(message) => message.len() as u64,
-            Body::Held(body) => self.storage.state.bodies.size(body),
+            // A stored message has passed the broker's limit, which may be lower by now. The store's own limit still applies.
+            Body::Held(body) => match state.bodies.size(body) {
+                size if size > state.settings.max_message_size && state.bodies.on_disk(body) => {
+                    state.settings.max_message_size
+                }
+                size => size,
+            },
         };
         self.screen(key, source, size, candidate.message_id)?;
         self.find_room(key, source, candidate)
@@ -273,7 +283,7 @@ impl Broker {
 #[cold]
 fn feeds_consumers(state: &State, store: &Store, source: Source, body: Body<'_>) -> bool {
     const MOST_WAITING: u64 = 4_096;
-    matches!(source, Source::Forwarded | Source::DeadLetter | Source::Broker)
+    matches!(source, Source::Forwarded | Source::Schedule | Source::DeadLetter | Source::Broker)
         && matches!(body, Body::Held(body) if state.bodies.on_disk(body))
         && !store.consumers.is_empty()
         && store.log.len() < MOST_WAITING

@@ -86,9 +86,10 @@ pub(super) fn enable(engine: &mut Engine, name: &str, enabled: bool) -> Result<R
 
 fn hang_up(broker: &mut Broker, name: &str) {
     let id = client_id(name);
-    for (&conn, _) in broker.clients.conns.iter().filter(|(_, conn)| conn.client.id == id) {
+    let own = broker.clients.conns.iter().filter(|(_, conn)| conn.client.id == id);
+    for conn in own.map(|(&conn, _)| conn).collect::<Vec<_>>() {
         let refusal = Refusal::new(Code::IllegalState, name, "the bridge was stopped or altered");
-        broker.storage.work.emit(Step(0), Effect::HangUp { conn, refusal });
+        broker.hang_up(conn, refusal);
     }
 }
 

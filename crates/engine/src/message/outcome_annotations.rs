@@ -241,8 +241,10 @@ impl State {
         if entry.on_disk() {
             self.check_disk(name)?;
         }
-        let (size, limit) =
-            (self.bodies.size(entry.event().body) + section.len() as u64, self.size_limit(store));
+        let limit = self.size_limit(store);
+        let stored = self.bodies.size(entry.event().body);
+        // A message that was admitted under a higher limit does not count against this one.
+        let size = section.len() as u64 + if stored > limit { 0 } else { stored };
         if size > limit {
             let text = format!(
                 "the message size with outcome annotations (up to {size} bytes) exceeds the maximum for '{name}' ({limit} bytes)"

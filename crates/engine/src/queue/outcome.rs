@@ -89,7 +89,10 @@ impl Broker {
         self.clients.remember_return(&self.storage.state, consumer, (key, id), back.action());
         let (held, on_disk) = (Tries { failed: entry.failed(), counted: entry.counted() }, entry.on_disk());
         let ahead = u32::from(store.expect_queue().counted_ahead.contains(&id));
-        let back = self.storage.return_at_stop(back, Place::Store(key), id, on_disk && ahead == 0);
+        let back = back.counted_ahead(ahead > 0);
+        if back == Return::Interrupted {
+            self.storage.mark_interrupted(Place::Store(key), id, on_disk);
+        }
         let settings = &self.storage.state.stores[key].expect_queue().settings.redelivery;
         let before = Tries { failed: held.failed.saturating_sub(ahead), ..held };
         let (tries, fate) = before.after(back, settings, |failed| self.storage.state.chance(id, failed));
@@ -105,6 +108,9 @@ impl Broker {
                 }
                 if let Some(queue) = self.storage.state.store_mut(key).and_then(|store| store.queue_mut()) {
                     queue.returned_up_to = queue.returned_up_to.max(id);
+                }
+                if on_disk {
+                    self.storage.record_delay(Place::Store(key), id, delay, tries.counted);
                 }
                 self.storage.make_ready(key, id, delay);
             }

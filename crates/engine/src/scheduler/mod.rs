@@ -93,6 +93,8 @@ pub(crate) enum Task {
     Sessions,
     /// Forget the steps of the system clock that no message has seen.
     ClockSteps,
+    /// Removes the records of redelivery delays that have ended.
+    ForgetDelays,
     /// Go through what waits for a broker that is retired.
     Retire,
     /// Give destinations the settings of changed policies and defaults.
@@ -141,6 +143,7 @@ impl Task {
             | Self::ClockSteps
             | Self::ApplyPolicies
             | Self::Replenish(_)
+            | Self::ForgetDelays
             | Self::Retire => None,
         }
     }
@@ -151,6 +154,8 @@ impl Task {
 pub(crate) struct Work {
     /// The time was told before.
     pub(crate) knows_time: bool,
+    /// The recorded redelivery delays, by their end.
+    pub(crate) delay_ends: BTreeSet<crate::client::delays::DelayEnd>,
     /// True while records of the journal are read back.
     pub(crate) replaying: bool,
     /// The accesses of the audited requests that have no answer yet, by reply.
@@ -187,6 +192,7 @@ impl Work {
     pub(crate) fn new(seed: [u8; 16]) -> Self {
         Self {
             knows_time: false,
+            delay_ends: BTreeSet::new(),
             replaying: false,
             audited: BTreeMap::new(),
             entropy: Entropy::new(seed),

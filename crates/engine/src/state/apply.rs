@@ -476,7 +476,7 @@ impl Storage {
             Place::Object(object) => {
                 let reader = self.state.objects.get(&object).map(|object| object.reader);
                 if let Some(reader) = reader.and_then(|key| self.state.readers.get_mut(key)) {
-                    reader.attempts.insert(id, Attempts { failed, counted, after });
+                    reader.attempts.insert(id, Attempts { failed, counted, after, not_before: 0 });
                 }
             }
         }

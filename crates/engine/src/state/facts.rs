@@ -7,10 +7,10 @@ use crate::state::State;
 use crate::storage::Storage;
 use crate::topic::mq;
 use postroad_model::definition::Noun;
-use postroad_model::id::BrokerId;
+use postroad_model::id::{BrokerId, EventId};
 use postroad_record::{
-    ClockSteps, Delegation, Fact, FactKey, FileSettings, RawFact, ResendBatch, StoredCompatibility,
-    SubscriptionGeneration,
+    ClockSteps, Delegation, Fact, FactKey, FileSettings, Place, RawFact, RedeliveryDelay, ResendBatch,
+    StoredCompatibility, SubscriptionGeneration,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -32,6 +32,7 @@ pub(crate) struct Facts {
     pub(crate) hub_filters: BTreeSet<(BrokerId, String)>,
     pub(crate) delegation: Option<Delegation>,
     pub(crate) resolved_homes: BTreeSet<String>,
+    pub(crate) delays: BTreeMap<(Place, EventId), RedeliveryDelay>,
     unknown: BTreeMap<FactKey, RawFact>,
 }
 
@@ -66,6 +67,7 @@ impl Storage {
                 include(&mut facts.resolved_homes, subscription, holds);
             }
             Fact::MqiAttributes(attributes) => mq::attributes::apply(self, attributes),
+            Fact::Delayed { place, event, delay } => put(&mut facts.delays, (place, event), delay),
             Fact::Unknown(raw) => {
                 if let Some(removal) = raw.removal() {
                     self.apply_fact(removal);
@@ -102,6 +104,7 @@ impl Facts {
             hub_filters,
             delegation,
             resolved_homes,
+            delays,
             unknown,
         } = self;
         let single = [
@@ -135,6 +138,9 @@ impl Facts {
         }
         for subscription in resolved_homes {
             visit(Fact::HomeResolved { subscription: subscription.clone(), holds: true });
+        }
+        for (&(place, event), &delay) in delays {
+            visit(Fact::Delayed { place, event, delay: Some(delay) });
         }
         unknown.values().cloned().map(Fact::Unknown).for_each(visit);
     }
@@ -173,6 +179,7 @@ fn survives_salvage(state: &State, fact: &Fact, lost_state: bool) -> bool {
         | Fact::HubFilter { .. }
         | Fact::HomeResolved { .. }
         | Fact::MqiAttributes(_)
+        | Fact::Delayed { .. }
         | Fact::Unknown(_) => true,
     }
 }

@@ -325,7 +325,7 @@ impl Broker {
             let size = self.storage.state.bodies.size(event.body);
             self.storage.state.charge_repeat(user, size, facts.stays_on_disk)?;
         }
-        let admitted = self.admit(key, Source::Forwarded, &Candidate::new(Body::Held(event.body), facts));
+        let admitted = self.admit(key, Source::Schedule, &Candidate::new(Body::Held(event.body), facts));
         let has_events = !self.storage.state.stores[key].log.is_empty();
         match admitted {
             Err(refusal) if !has_events && matches!(refusal.code, Code::QueueFull | Code::ChannelFull) => {

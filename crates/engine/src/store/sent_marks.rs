@@ -3,7 +3,6 @@
 //! pace, so that this sync is over when they get there.
 
 use crate::channel::reader::Attempts;
-use crate::client::redelivery::Return;
 use crate::effect::Step;
 use crate::queue::Queue;
 use crate::storage::Storage;
@@ -34,6 +33,8 @@ pub(crate) struct SentMarks {
     /// The first event that was delivered since the start.
     first: EventId,
     renewal: Renewal,
+    /// The newest event whose delivery the broker has interrupted, of those that are not on disk.
+    pub(crate) interrupted_up_to: EventId,
 }
 
 /// The delivery that last moved the mark ahead.
@@ -79,29 +80,23 @@ impl SentMarks {
 impl Store {
     /// Whether a consumer may have had a queue's message before a restart. A transmission queue's own mark says nothing about consumers.
     pub(crate) fn was_maybe_sent(&self, entry: &Entry) -> bool {
-        let is_marked = entry.event().id <= self.sent_before_start && entry.on_disk();
+        let mark = if entry.on_disk() { self.sent_before_start } else { self.marked.interrupted_up_to };
+        let is_marked = entry.event().id <= mark;
         (is_marked && !self.is_transmission()) || entry.event().report_options().is_maybe_sent()
     }
 }
 
 impl Storage {
-    /// How a delivery returns. A connection that the broker's own stop ends is no failed attempt: its deliveries are marked as a crash
-    /// would mark them. `is_kept`: the delivery is on disk, and was not counted ahead.
-    pub(crate) fn return_at_stop(
-        &mut self,
-        back: Return,
-        place: Place,
-        id: EventId,
-        is_kept: bool,
-    ) -> Return {
-        if !self.state.is_stopping || !matches!(back, Return::ConnectionLost { .. }) {
-            return back;
+    /// Marks a delivery that the broker has interrupted, as a crash would.
+    pub(crate) fn mark_interrupted(&mut self, place: Place, id: EventId, is_durable: bool) {
+        if is_durable {
+            return self.record(Record::Suspected { place, up_to: id }, true);
         }
-        if !is_kept {
-            return Return::LinkEnded;
-        }
-        self.record(Record::Suspected { place, up_to: id }, true);
-        Return::Released
+        let marks = match place {
+            Place::Store(key) => &mut self.state.stores[key].marked,
+            Place::Object(object) => &mut self.state.objects[&object].marked,
+        };
+        marks.interrupted_up_to = marks.interrupted_up_to.max(id);
     }
 
     /// Counts an attempt as failed on disk before it is made, where that is wanted; whether it did (AK-10).

@@ -18,9 +18,10 @@ impl Coordinator<'_> {
         let before = self.engine.storage().work.step_done();
         let of_link = self.engine.transactions.of(conn).filter(|(_, open)| open.link == link);
         let ended: Vec<TxnNo> = of_link.map(|(txn, _)| txn).collect();
+        let cause = self.engine.broker.disconnect_cause(conn);
         for txn in ended {
             if let Ok(transaction) = self.engine.transactions.take(conn, txn) {
-                self.undo(transaction, Return::LinkEnded);
+                self.undo(transaction, Return::LinkEnded.caused_by(cause));
             }
         }
         let after = self.engine.storage().work.step_since(before);
@@ -30,10 +31,11 @@ impl Coordinator<'_> {
     /// A connection was lost with its transactions. To be called before its consumers go.
     pub(crate) fn lose(&mut self, conn: ConnId) {
         let lost: Vec<TxnNo> = self.engine.transactions.of(conn).map(|(txn, _)| txn).collect();
+        let cause = self.engine.broker.disconnect_cause(conn);
         for txn in lost {
             let Ok(transaction) = self.engine.transactions.take(conn, txn) else { continue };
             self.blame(&transaction);
-            self.undo(transaction, Return::ConnectionLost { oldest: false });
+            self.undo(transaction, Return::ConnectionLost { oldest: false }.caused_by(cause));
         }
     }
 

@@ -4,10 +4,11 @@
 //! differences at the first kind that is no noun.
 
 use super::{ClockSteps, Fact, FileSettings, MqiAttributes, StoredCompatibility, SubscriptionGeneration};
+use crate::Place;
 use postroad_model::compatibility::Compatibility;
 use postroad_model::definition::Noun;
 use postroad_model::fields::Members;
-use postroad_model::id::BrokerId;
+use postroad_model::id::{BrokerId, EventId, ObjectKey, StoreKey};
 use postroad_model::settings::MqiSettings;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -71,6 +72,10 @@ impl RawFact {
             }
             ("~leaf", "delegation") => Fact::Delegation(self.parse(from_json)?),
             ("~resolved-home", _) => Fact::HomeResolved { subscription: name, holds },
+            ("~delayed", name) => {
+                let (place, event) = placed_event(name).ok_or(Unreadable)?;
+                Fact::Delayed { place, event, delay: self.parse(from_json)? }
+            }
             ("~mqi alias", _) => self.mqi_attributes(Noun::Alias)?,
             ("~mqi remote", _) => self.mqi_attributes(Noun::Remote)?,
             ("~mqi topic", _) => self.mqi_attributes(Noun::Topic)?,
@@ -142,6 +147,13 @@ impl From<Fact> for RawFact {
                 let value = format!("{}\n{target}", settings.to_json());
                 Self::new(&format!("~mqi {}", noun.as_str()), name, Some(value))
             }
+            Fact::Delayed { place, event, delay } => {
+                let name = match place {
+                    Place::Store(StoreKey(number)) => format!("store {number} {event}"),
+                    Place::Object(ObjectKey(number)) => format!("object {number} {event}"),
+                };
+                Self::new("~delayed", name, delay.as_ref().map(to_json))
+            }
             Fact::Unknown(raw) => raw,
         }
     }
@@ -155,6 +167,16 @@ fn compatibility(version: &str) -> StoredCompatibility {
 fn generation(text: &str) -> Option<SubscriptionGeneration> {
     let (line, after) = text.split_once('.')?;
     Some(SubscriptionGeneration { line: line.parse().ok()?, after: after.parse().ok()? })
+}
+
+fn placed_event(text: &str) -> Option<(Place, EventId)> {
+    let (place, event) = text.rsplit_once(' ')?;
+    let place = match place.split_once(' ')? {
+        ("store", number) => Place::Store(StoreKey(number.parse().ok()?)),
+        ("object", number) => Place::Object(ObjectKey(number.parse().ok()?)),
+        _ => return None,
+    };
+    Some((place, event.parse().ok()?))
 }
 
 fn broker_id(text: &str) -> Result<BrokerId, Unreadable> {

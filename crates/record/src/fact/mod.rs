@@ -8,6 +8,7 @@ mod encoding;
 pub use clock_steps::{ClockSteps, STEP_MS};
 pub use encoding::{FactKey, RawFact};
 
+use crate::Place;
 use postroad_model::compatibility::Compatibility;
 use postroad_model::definition::Noun;
 use postroad_model::fields::Members;
@@ -92,6 +93,15 @@ pub enum Fact {
     },
     /// The table `mqi` of the preceding `Defined` record. It ends with that definition.
     MqiAttributes(MqiAttributes),
+    /// A message waits for its redelivery delay (AK-7).
+    Delayed {
+        /// Its queue or named object.
+        place: Place,
+        /// Its event id.
+        event: EventId,
+        /// The delay.
+        delay: Option<RedeliveryDelay>,
+    },
     /// A fact whose kind or value this release can't read. It is kept unchanged.
     Unknown(RawFact),
 }
@@ -137,6 +147,17 @@ pub struct SubscriptionGeneration {
     pub line: WallMs,
     /// The member `after` of its definition.
     pub after: WallMs,
+}
+
+/// The delay that follows a failed delivery attempt.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct RedeliveryDelay {
+    /// When the attempt failed.
+    pub since: WallMs,
+    /// The length in milliseconds.
+    pub length: u64,
+    /// The message's counted attempts. Older releases keep the fact and deliver the message, so another count makes it void.
+    pub attempts: u32,
 }
 
 /// Messages that are to be resent around one relay.

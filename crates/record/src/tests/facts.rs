@@ -2,12 +2,12 @@
 
 use super::{config, encoded, unhex};
 use crate::{
-    ClockSteps, Delegation, Fact, FileSettings, MqiAttributes, RawFact, Record, ResendBatch,
-    StoredCompatibility, SubscriptionGeneration, decode_step,
+    ClockSteps, Delegation, Fact, FileSettings, MqiAttributes, Place, RawFact, Record, RedeliveryDelay,
+    ResendBatch, StoredCompatibility, SubscriptionGeneration, decode_step,
 };
 use postroad_model::compatibility::Compatibility;
 use postroad_model::definition::Noun;
-use postroad_model::id::{BrokerId, Origin, StoreUid};
+use postroad_model::id::{BrokerId, ObjectKey, Origin, StoreKey, StoreUid};
 use postroad_model::settings::MqiSettings;
 use proptest::prelude::*;
 
@@ -26,7 +26,7 @@ macro_rules! names {
 
 names! {
     Configured, Compatibility, ClockSteps, FileUsers, Disowned, Resends, RefusedPeer, Replaced, Rebuilt, Backfilled,
-    HubFilter, Delegation, HomeResolved, MqiAttributes
+    HubFilter, Delegation, HomeResolved, MqiAttributes, Delayed
 }
 
 fn queue(name: &str, json: &str) -> Fact {
@@ -36,6 +36,10 @@ fn queue(name: &str, json: &str) -> Fact {
 
 pub(super) fn configured(name: &str) -> Fact {
     queue(name, r#"{"ttl":5000}"#)
+}
+
+fn delayed(place: Place) -> Fact {
+    Fact::Delayed { place, event: 7, delay: Some(RedeliveryDelay { since: 1_000, length: 600, attempts: 2 }) }
 }
 
 fn mqi(noun: Noun, name: &str, target: &str) -> Fact {
@@ -81,6 +85,8 @@ fn samples() -> Vec<Fact> {
         mqi(Noun::Alias, "JOBS", "jobs"),
         mqi(Noun::Remote, "PAY", "PAY@H"),
         mqi(Noun::Topic, "SPORT", "sport"),
+        delayed(Place::Store(StoreKey(3))),
+        delayed(Place::Object(ObjectKey(4))),
     ]
 }
 
