@@ -17,7 +17,7 @@ use postroad_model::dialect::{Dialect, Names};
 use postroad_model::login::{Farewell, Login, LoginRequest};
 use postroad_model::refusal::{Code, Refusal};
 use postroad_openwire::{
-    ConnectionError, DecodeError, ExceptionResponse, Frames, Head, RemoveInfo, Response, Structure,
+    ConnectionError, DecodeError, ExceptionResponse, Frames, Head, Message, RemoveInfo, Response, Structure,
 };
 use postroad_wire::{Budget, Outgoing, Output, Share};
 use std::collections::{BTreeMap, VecDeque};
@@ -74,6 +74,17 @@ pub(crate) enum Progress {
     Done,
 }
 
+/// A frame that is not carried out yet.
+#[derive(Debug)]
+enum Frame {
+    Whole(Structure),
+    /// A message of `size` bytes, which exceeds the limit. All but its envelope is skipped.
+    Oversized {
+        envelope: Box<Message>,
+        size: usize,
+    },
+}
+
 /// One client connection.
 #[derive(Debug)]
 pub struct Adapter {
@@ -89,7 +100,7 @@ pub struct Adapter {
     /// Bytes of a frame that has come in part.
     undecoded: usize,
     /// Frames that are not carried out yet.
-    waiting: VecDeque<Structure>,
+    waiting: VecDeque<Frame>,
     pub(crate) out: Frames,
     /// Bytes of it that are no messages.
     pub(crate) answers: usize,
@@ -107,7 +118,7 @@ pub struct Adapter {
     /// The handshake, if the peer is a broker, and the link once it runs.
     pub(crate) meeting: Option<Box<Meeting>>,
     pub(crate) link: Option<Box<Link>>,
-    /// Bytes to skip: the rest of a neighbour's frame that is too large, or of an outdated client's frame.
+    /// Bytes to skip: the rest of a frame that is too large, or of an outdated client's frame.
     skipping: usize,
 }
 
@@ -163,8 +174,14 @@ impl Adapter {
             && self.managing.is_none()
             && let Some(frame) = self.waiting.pop_front()
         {
-            let reply = reply_to(&frame);
-            match self.carry_out(&frame, commands) {
+            let (reply, result) = match &frame {
+                Frame::Whole(frame) => (reply_to(frame), self.carry_out(frame, commands)),
+                Frame::Oversized { envelope, size } => {
+                    self.refuse_oversized(envelope, *size);
+                    continue;
+                }
+            };
+            match result {
                 Ok(Progress::Later) => return self.waiting.push_front(frame),
                 Ok(Progress::Asked) => {}
                 Ok(Progress::Done) => self.respond(reply),
@@ -363,7 +380,7 @@ impl ProtocolAdapter for Adapter {
                 self.peer.version,
             ) {
                 Ok(Some(frame)) => {
-                    self.waiting.push_back(frame);
+                    self.waiting.push_back(Frame::Whole(frame));
                     self.proceed(commands);
                 }
                 Ok(None) => break,
@@ -373,6 +390,21 @@ impl ProtocolAdapter for Adapter {
                     let Some(&waits) = bytes.get(9) else { break };
                     self.skipping = size.saturating_add(size_of::<u32>());
                     self.link.iter_mut().for_each(|link| link.note_too_large(size, waits != 0));
+                }
+                // After a disconnect, a `failover:` client would send the message again without end.
+                Err(error @ DecodeError::TooLarge { size, .. })
+                    if self.peer.user.is_some() && self.meeting.is_none() =>
+                {
+                    let start = &bytes[..bytes.len().min(BESIDE_MESSAGE)];
+                    match postroad_openwire::decode_envelope(start, self.peer.version) {
+                        Ok(Some(envelope)) => {
+                            self.skipping = size.saturating_add(size_of::<u32>());
+                            self.waiting.push_back(Frame::Oversized { envelope: Box::new(envelope), size });
+                            self.proceed(commands);
+                        }
+                        Err(DecodeError::Cut) if start.len() < BESIDE_MESSAGE => break,
+                        Ok(None) | Err(_) => self.fail(Reply(None), &error.into(), commands),
+                    }
                 }
                 Err(error) if self.is_call() && self.stage == Stage::Fresh => {
                     let text = format_args!(

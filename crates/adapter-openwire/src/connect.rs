@@ -1,6 +1,6 @@
 //! Versions, login, signs of life, and the end of the connection.
 
-use crate::adapter::{Adapter, BESIDE_MESSAGE, MAX_ID, Progress, Reply};
+use crate::adapter::{Adapter, MAX_ID, Progress, Reply};
 use crate::consume::NOT_KNOWN;
 use crate::fault::{Fault, required};
 use postroad_engine_api::{Client, Command, SignOn};
@@ -192,7 +192,7 @@ impl Adapter {
     }
 
     pub(crate) fn offer_format(&mut self) {
-        self.out.push(&format(self.config.max_message).into());
+        self.out.push(&format().into());
     }
 
     /// Transaction managers prepare only one of two connections whose brokers have the same id. Two brokers may have the same name,
@@ -360,12 +360,13 @@ impl Adapter {
 }
 
 /// Our first frame.
-pub(crate) fn format(max_message: usize) -> WireFormatInfo {
+pub(crate) fn format() -> WireFormatInfo {
     let long = |number: u64| Primitive::Long(i64::try_from(number).unwrap_or(i64::MAX));
     let options = [
         ("MaxInactivityDuration", long(MAX_SILENCE_MS)),
         ("MaxInactivityDurationInitalDelay", long(FIRST_SILENCE_MS)),
-        ("MaxFrameSize", long(max_message.saturating_add(BESIDE_MESSAGE) as u64)),
+        // Clients apply this to deliveries too, and a stored message may exceed the present limit.
+        ("MaxFrameSize", Primitive::Long(i64::MAX)),
         ("TcpNoDelayEnabled", Primitive::Boolean(true)),
         ("ProviderName", Primitive::String("Postroad".to_owned())),
     ];

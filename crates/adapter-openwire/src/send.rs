@@ -88,6 +88,16 @@ pub(crate) struct Receipt {
     is_in_transaction: bool,
 }
 
+impl Receipt {
+    /// The answers to a send that its producer counts as `size` bytes.
+    fn of(message: &Message, producer: Option<(&ProducerId, &Producer)>, size: usize) -> Self {
+        let reply = Reply::from(message.head);
+        let counting = producer.filter(|(_, producer)| producer.has_window && reply.0.is_none());
+        let window = counting.map(|(id, _)| (id.clone(), i32::try_from(size).unwrap_or(i32::MAX)));
+        Self { reply, window, ..Self::default() }
+    }
+}
+
 impl From<Reply> for Receipt {
     fn from(reply: Reply) -> Self {
         Self { reply, ..Self::default() }
@@ -292,11 +302,7 @@ impl Adapter {
             return Err(Fault::fatal("the connection id exceeds the maximum of 255 bytes"));
         }
         let producer = self.sending.producers.get(&(id.session, id.value));
-        let mut receipt = Receipt::from(Reply::from(message.head));
-        if receipt.reply.0.is_none() && producer.is_some_and(|producer| producer.has_window) {
-            let size = size_of_message(message);
-            receipt.window = Some((id.clone(), i32::try_from(size).unwrap_or(i32::MAX)));
-        }
+        let mut receipt = Receipt::of(message, producer.map(|it| (id, it)), size_of_message(message));
         let is_its_own = |link: &LinkNo| {
             self.sending.outlets.get(link).is_some_and(|outlet| outlet.destination == message.destination)
         };
@@ -329,6 +335,23 @@ impl Adapter {
             }
         }
         Ok(Progress::Asked)
+    }
+
+    /// Refuses a message whose frame of `size` bytes was skipped. Its transaction can no longer commit.
+    pub(crate) fn refuse_oversized(&mut self, envelope: &Message, size: usize) {
+        let limit = self.config.max_message;
+        let text = format!(
+            "the message size ({size} bytes) exceeds max_message_size ({limit} bytes): send a smaller message, or raise that limit"
+        );
+        let fault = Fault::new(Code::MsgTooBig, text);
+        let id = envelope.producer.as_ref();
+        let producer = id.and_then(|id| self.sending.producers.get(&(id.session, id.value)));
+        let mut receipt = Receipt::of(envelope, id.zip(producer), size.saturating_add(MESSAGE_OVERHEAD));
+        if let Ok(Some(txn)) = self.transactions.find(envelope.transaction.as_ref()) {
+            receipt.is_in_transaction = true;
+            self.transactions.spoil(txn, &fault);
+        }
+        self.finish(receipt, Some(&fault));
     }
 
     /// Whether a message is taken beyond the connection's bound, from the memory of all clients. A session that waits for the response

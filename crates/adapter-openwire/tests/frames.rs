@@ -232,14 +232,10 @@ fn bad_input_ends_the_connection_with_its_reason_and_loses_nothing() {
     let nothing = Some(MessageId { broker_sequence: 77, ..MessageId::default() });
     for (bytes, reason) in [
         (BytesMut::from(&[0, 0, 0, 3, 23, 0, 0][..]), "is truncated"),
-        (BytesMut::from(&[0x7f, 0, 0, 0][..]), "exceeds the limit"),
+        (BytesMut::from(&[0x7f, 0, 0, 0, 10][..]), "exceeds the limit"),
         (BytesMut::from(&[0, 0, 0, 1, 99][..]), "the type 99 is unknown"),
         (written(&[deep]), "nested more than"),
         (written(&[send(Message { properties, ..message("q", 2) })]), "nested more than"),
-        (
-            compressed(miniz_oxide::deflate::compress_to_vec_zlib(&vec![0; 64 * MAX_MESSAGE], 6)),
-            "max_message_size",
-        ),
         (compressed(vec![1, 2, 3]), "is corrupt"),
         (written(&[ack(1, MessageAck::STANDARD, nothing.clone()).into()]), "never delivered"),
         (written(&[ack(1, 9, nothing).into()]), "not a valid acknowledgement"),
@@ -264,6 +260,21 @@ fn bad_input_ends_the_connection_with_its_reason_and_loses_nothing() {
         assert!(world.say(&frames).last().unwrap().contains(reason) && world.adapter.is_closed(), "{reason}");
     }
     postroad_testkit::proves("OW-12");
+}
+
+#[test]
+fn an_oversized_message_is_refused_and_the_connection_goes_on() {
+    let large = vec![0; 4 * MAX_MESSAGE];
+    let deflated = miniz_oxide::deflate::compress_to_vec_zlib(&large, 6);
+    for (content, compressed) in [(large, false), (deflated, true)] {
+        let content = Some(Bytes::from(content).into());
+        let oversized = send(Message { compressed, content, ..message("q", 2) });
+        let mut world = World::new();
+        let answers = world.say(&[send(message("q", 1)), oversized, send(message("q", 3))]);
+        assert_eq!(answers.iter().filter(|it| it.contains("MSG_TOO_BIG")).count(), 1, "{answers:?}");
+        assert!(!world.adapter.is_closed());
+        assert_eq!(world.contents("q"), [1, 3]);
+    }
 }
 
 #[test]

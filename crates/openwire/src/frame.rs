@@ -1,7 +1,7 @@
 //! Frames: a structure behind its length.
 
 use crate::field::{Counter, Field, Reader, Sink};
-use crate::{DecodeError, Structure, VERSIONS};
+use crate::{DecodeError, Message, MessageKind, Structure, VERSIONS};
 use bytes::{Buf, Bytes, BytesMut};
 
 /// Structures in one frame. A message has about ten.
@@ -45,6 +45,28 @@ pub fn decode_version(
     let structure = reader.read()?;
     reader.finish()?;
     Ok(Some(structure))
+}
+
+/// Reads a message up to its transaction from the start of a frame, which is enough to refuse it. `None` if the frame is no message.
+///
+/// # Errors
+/// [`DecodeError::Cut`] if that takes more bytes; otherwise as [`decode`].
+pub fn decode_envelope(start: &[u8], version: i32) -> Result<Option<Message>, DecodeError> {
+    let start = Bytes::copy_from_slice(start);
+    let mut reader = Reader::new(&start, MAX_STRUCTURES);
+    reader.version = version;
+    reader.take(size_of::<u32>())?;
+    let code = reader.read::<u8>()?;
+    if !MessageKind::ALL.into_iter().any(|kind| kind as u8 == code) {
+        return Ok(None);
+    }
+    Ok(Some(Message {
+        head: reader.read()?,
+        producer: reader.read()?,
+        destination: reader.read()?,
+        transaction: reader.read()?,
+        ..Message::default()
+    }))
 }
 
 /// Frames that wait to be sent. Small ones lie side by side, so that one write takes many.

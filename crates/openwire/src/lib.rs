@@ -18,7 +18,7 @@ mod structure;
 mod tests;
 pub mod text;
 
-pub use frame::{Frames, decode, decode_version};
+pub use frame::{Frames, decode, decode_envelope, decode_version};
 pub use primitive::{Decoded, MAX_VALUES, Primitive, decode_list, decode_map, encode_list, encode_map};
 pub use structure::*;
 

@@ -195,8 +195,12 @@ fn application_properties(
 /// The content of a compressed message is zlib. That of bytes has their length before it, and Java compresses the whole buffer in
 /// which they lie.
 fn inflate(kind: MessageKind, content: &[u8], limit: usize) -> Result<Bytes, Fault> {
-    let too_large =
-        || Fault::fatal(format_args!("a compressed body exceeds max_message_size ({limit} bytes)"));
+    let too_large = || {
+        Fault::new(
+            Code::MsgTooBig,
+            format_args!("a compressed body exceeds max_message_size ({limit} bytes)"),
+        )
+    };
     let damaged = || Fault::fatal("a compressed body is corrupt");
     if kind != MessageKind::Bytes {
         let inflated = decompress_to_vec_zlib_with_limit(content, limit).map(Bytes::from);
