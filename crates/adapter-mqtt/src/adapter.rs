@@ -409,7 +409,7 @@ impl ProtocolAdapter for Adapter {
     }
 
     fn note_life(&mut self, now_ms: u64) {
-        if self.stage.is_known() {
+        if self.stage.is_known() || matches!(self.stage, Stage::LoggingIn(_)) {
             self.heard = now_ms;
         }
     }

@@ -69,6 +69,11 @@ impl Clock {
         self.last_input = self.now;
     }
 
+    /// The time within which the peer must open begins again.
+    pub(crate) const fn restart_opening(&mut self) {
+        self.started = self.now;
+    }
+
     /// After how long a silence the peer is given up. Until it has opened, the time for that counts instead.
     fn patience(&self, remote_open: bool) -> Option<u32> {
         self.idle_timeout.filter(|_| remote_open || self.open_timeout.is_none())

@@ -229,6 +229,10 @@ impl Connection {
     /// The peer lives, although there is no input: its bytes are on their way through a layer below, or are not being read.
     pub fn note_life(&mut self, now_ms: u64) {
         self.clock.heard(now_ms);
+        // The peer is not late while its credentials are being checked.
+        if self.stage == Stage::SaslQuestion {
+            self.clock.restart_opening();
+        }
     }
 
     /// When [`handle_deadline`](Self::handle_deadline) has to be called, if nothing happens before; `None`: never. It

@@ -454,7 +454,8 @@ impl Logins {
     async fn by_password(&self, user: &str, password: &str, via: Via) -> Result<Caller, LoginError> {
         let address = via.peer.ip();
         let came = Instant::now();
-        let mut turn = Some(self.guesses(|guesses| guesses.turn_of(user)).lock_owned().await);
+        let stored = self.users.borrow().known.get(user).map_or(Password::Absent, |it| it.password.clone());
+        let mut turn = stored.turn().await;
         let wait = self.guesses(|guesses| guesses.begin(Instant::now().into_std(), address, user));
         let Some(wait) = wait else {
             drop(turn);

@@ -9,7 +9,9 @@ use postroad_model::definition::UserSettings;
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::num::NonZeroU32;
-use std::sync::{Arc, LazyLock, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, LazyLock, Mutex, PoisonError};
+use tokio::sync::{OwnedMutexGuard, Semaphore};
+use tokio::task::JoinError;
 
 /// A code under a key of this start, from which nobody reads the password.
 #[derive(Clone, Copy)]
@@ -43,10 +45,55 @@ pub(crate) enum Password {
     Absent,
 }
 
-/// A salted code. Who compares it with a password works for a tenth of a second or more, so the right one is remembered.
+/// A salted hash. Comparing it with a password takes a tenth of a second or more, unless it is in [`VERIFIED`].
 pub(crate) struct Kept {
     text: String,
-    proven: OnceLock<Code>,
+    turn: Arc<tokio::sync::Mutex<()>>,
+}
+
+/// The passwords of the salted hashes that this process has computed or verified. It outlasts reloads and changes of leader.
+static VERIFIED: Mutex<BTreeMap<String, Code>> = Mutex::new(BTreeMap::new());
+/// Entries of [`VERIFIED`] at most.
+const MOST_VERIFIED: usize = 100_000;
+
+/// PBKDF2 pads a password with NUL, so the cache must ignore that too.
+fn unpadded(password: &str) -> &str {
+    password.trim_end_matches('\0')
+}
+
+/// Notes the password of a salted hash. The caller must have proof of it.
+pub(crate) fn remember(kept: &str, password: &str) {
+    let code = Code::of(unpadded(password));
+    let mut verified = VERIFIED.lock().unwrap_or_else(PoisonError::into_inner);
+    if verified.len() >= MOST_VERIFIED {
+        verified.pop_first();
+    }
+    verified.insert(kept.to_owned(), code);
+}
+
+/// Whether a salted hash is that of a password, if that is known without slow hashing.
+fn recall(kept: &str, password: &str) -> Option<bool> {
+    if is_made(kept) {
+        return Some(compare(kept, password).is_some());
+    }
+    let code = VERIFIED.lock().unwrap_or_else(PoisonError::into_inner).get(kept).copied()?;
+    Some(code.is(unpadded(password)))
+}
+
+/// Runs slow hashing in its turn. At most half of the cores hash at a time.
+pub(crate) async fn in_pool<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, JoinError> {
+    static POOL: LazyLock<Semaphore> = LazyLock::new(|| {
+        Semaphore::new(std::thread::available_parallelism().map_or(1, |cores| cores.get().div_ceil(2)))
+    });
+    let permit = POOL.acquire().await;
+    tokio::task::spawn_blocking(move || {
+        // The work goes on if its client disconnects, and so must keep the permit.
+        let _permit = permit;
+        work()
+    })
+    .await
 }
 
 impl std::fmt::Debug for Password {
@@ -58,7 +105,7 @@ impl std::fmt::Debug for Password {
 impl Password {
     /// A password as the journal has it.
     pub(crate) fn kept(text: String) -> Self {
-        Self::Kept(Arc::new(Kept { text, proven: OnceLock::new() }))
+        Self::Kept(Arc::new(Kept { text, turn: Arc::default() }))
     }
 
     /// Whether it is this one.
@@ -66,20 +113,20 @@ impl Password {
         let kept = match self {
             Self::Absent => return false,
             Self::Written(code) => return code.is(password),
-            Self::Kept(kept) if kept.proven.get().is_some_and(|code| code.is(password)) => return true,
-            Self::Kept(kept) if is_made(&kept.text) => return compare(&kept.text, password).is_some(),
             Self::Kept(kept) => Arc::clone(kept),
         };
+        if let Some(is_right) = recall(&kept.text, password) {
+            return is_right;
+        }
         let password = password.to_owned();
         // A thread that ended without a word has proven nothing.
-        let compared = tokio::task::spawn_blocking(move || {
-            let is_right = compare(&kept.text, &password).is_some();
-            if is_right {
-                kept.proven.get_or_init(|| Code::of(&password));
-            }
-            is_right
-        });
-        compared.await.unwrap_or(false)
+        in_pool(move || is_kept_as(&kept.text, &password)).await.unwrap_or(false)
+    }
+
+    /// Waits for this user's other logins, if they may need hashing. Otherwise many guesses could begin before the first has failed.
+    pub(crate) async fn turn(&self) -> Option<OwnedMutexGuard<()>> {
+        let Self::Kept(kept) = self else { return None };
+        Some(Arc::clone(&kept.turn).lock_owned().await)
     }
 
     /// A number that changes with the password, and tells nothing of it.
@@ -111,7 +158,9 @@ const BYTES: usize = 32;
 /// The salted hash of a password, as the journal and `password_hash` of a `[[user]]` have it.
 #[must_use]
 pub fn keep(password: &str) -> String {
-    keep_with(ROUNDS, password)
+    let kept = keep_with(ROUNDS, password);
+    remember(&kept, password);
+    kept
 }
 
 /// A new password, and its form for the journal. Nobody guesses 244 random bits, so one round is enough: after a restart thousands
@@ -135,15 +184,10 @@ fn keep_with(rounds: NonZeroU32, password: &str) -> String {
     format!("{}{rounds}:{}:{}", UserSettings::KEPT, STANDARD.encode(salt), STANDARD.encode(code))
 }
 
-/// Whether this is the code of a password of the configuration file. A cluster asks that for each user at each reload, so the answer
-/// is remembered.
+/// Whether a salted hash is that of a password. Blocks while it hashes.
 pub(crate) fn is_kept_as(kept: &str, password: &str) -> bool {
-    static PROVEN: Mutex<BTreeMap<String, Code>> = Mutex::new(BTreeMap::new());
-    let proven = || PROVEN.lock().unwrap_or_else(PoisonError::into_inner);
-    if let Some(code) = proven().get(kept) {
-        return code.is(password);
-    }
-    compare(kept, password).map(|()| proven().insert(kept.to_owned(), Code::of(password))).is_some()
+    recall(kept, password)
+        .unwrap_or_else(|| compare(kept, password).inspect(|()| remember(kept, password)).is_some())
 }
 
 /// `None` if the password is another one, or the text is none of ours.
@@ -180,7 +224,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_kept_password_is_known_again_and_can_not_be_read() {
-        let (one, other) = (keep("secret"), keep("secret"));
+        let (one, other) = (keep_with(ROUNDS, "secret"), keep("secret"));
         assert!(one != other && !one.contains("secret"), "{one}");
         let password = Password::kept(one);
         assert!(!password.is("secre").await && !password.is("").await);

@@ -4,9 +4,7 @@
 use std::collections::HashMap;
 use std::hash::{BuildHasher, RandomState};
 use std::net::{IpAddr, Ipv6Addr};
-use std::sync::Arc;
 use std::time::{Duration, Instant};
-use tokio::sync::Mutex;
 
 /// The pause behind the first failure.
 const FIRST_PAUSE: Duration = Duration::from_millis(100);
@@ -27,7 +25,6 @@ pub(crate) struct Guesses {
     failed: HashMap<(IpAddr, u64), Failed>,
     /// Its keys are drawn at random, so nobody can choose a name that falls into the group of another.
     hasher: RandomState,
-    turns: [Arc<Mutex<()>>; 32],
 }
 
 #[derive(Debug)]
@@ -57,12 +54,6 @@ impl Guesses {
         };
         let name = self.hasher.hash_one(user);
         [(address, name | GROUPS), (address, name % GROUPS)]
-    }
-
-    /// The lock under which a user's password is compared. Otherwise many guesses could begin before the first has failed.
-    pub(crate) fn turn_of(&self, user: &str) -> Arc<Mutex<()>> {
-        let [byte, ..] = self.hasher.hash_one(user).to_le_bytes();
-        Arc::clone(&self.turns[usize::from(byte) % self.turns.len()])
     }
 
     /// A login begins: how long it has to wait, or `None` if it is not to be looked at.

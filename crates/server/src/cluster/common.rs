@@ -6,6 +6,7 @@ use crate::auth::login::Users;
 use crate::auth::passwords::{is_kept_as, keep};
 use crate::cluster::Secrets;
 use crate::cluster::fencing::Former;
+use crate::cluster::file_passwords::FilePasswords;
 use crate::cluster::rollout::{AppliedFile, Fingerprint};
 use postroad_cluster::{MemberId, Replication};
 use postroad_config::{
@@ -16,9 +17,6 @@ use postroad_model::definition::UserSettings;
 use postroad_model::settings::BrokerSettings;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-
-/// Messages of a cluster are no longer than this: a member that takes one in takes in nothing else meanwhile.
-const LONGEST_MESSAGE: u64 = 16 << 20;
 
 /// Everything that the next leader needs besides the engine's state.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -52,7 +50,7 @@ pub(crate) enum Amendment {
 impl Common {
     /// The first member brings its own settings.
     pub(crate) fn founded(config: &Config, fingerprint: Fingerprint) -> Result<Self, ServeError> {
-        let settings = Settings::read(config, &config.broker.name, &BTreeMap::new())?;
+        let settings = Settings::read(config, &config.broker.name, &Settings::default())?;
         let link_files = crate::auth::link_files::LinkFiles::of(config).read();
         let link_files = link_files
             .map_err(|source| crate::StorageError::Folder { folder: config.data_dir.clone(), source })?;
@@ -90,6 +88,9 @@ pub(crate) struct Settings {
     pub(super) mode: SecurityMode,
     /// Passwords are salted codes; empty for a user without one.
     pub(crate) users: BTreeMap<String, UserSettings>,
+    /// See [`FilePasswords::joint_hash`]. Releases before 0.6 drop it.
+    #[serde(default)]
+    pub(super) joint_hash: String,
     #[serde(default)]
     company: Providers,
     #[serde(default)]
@@ -99,10 +100,11 @@ pub(crate) struct Settings {
 }
 
 impl Settings {
-    fn read(config: &Config, name: &str, known: &BTreeMap<String, UserSettings>) -> Result<Self, ServeError> {
+    fn read(config: &Config, name: &str, known: &Self) -> Result<Self, ServeError> {
+        FilePasswords::read(config, &known.users)?.verify_jointly(&known.joint_hash);
         let user = |user: &User| {
             // An unchanged password keeps its code, so that the user's consoles stay logged in.
-            let code = |clear: String| match known.get(&user.name) {
+            let code = |clear: String| match known.users.get(&user.name) {
                 Some(known) if is_kept_as(&known.password, &clear) => known.password.clone(),
                 _ => keep(&clear),
             };
@@ -114,6 +116,7 @@ impl Settings {
             Ok((user.name.clone(), UserSettings { password, certificate, groups, brokers, invited_until: 0 }))
         };
         let users = config.users.iter().map(user).collect::<Result<_, ServeError>>()?;
+        let joint_hash = FilePasswords::read(config, &users)?.joint_hash(&known.joint_hash);
         let broker = shared(config, name);
         let company = Providers::read(config)?;
         Ok(Self {
@@ -121,6 +124,7 @@ impl Settings {
             dead_letters: config.dead_letters,
             mode: config.security.mode,
             users,
+            joint_hash,
             company,
             replication: config.cluster.replication,
             on_standby_loss: config.cluster.on_standby_loss,
@@ -154,7 +158,7 @@ impl Settings {
     /// The settings that a file proposes in place of these. Takes a tenth of a second or more for each new password.
     pub(crate) fn proposed_by(&self, file: &Config) -> Result<Self, ServeError> {
         // The mode changes with a start only.
-        let mut settings = Self { mode: self.mode, ..Self::read(file, &self.broker.name, &self.users)? };
+        let mut settings = Self { mode: self.mode, ..Self::read(file, &self.broker.name, self)? };
         settings.broker.compatibility = settings.broker.compatibility.or(self.broker.compatibility);
         Ok(settings)
     }
@@ -222,11 +226,8 @@ impl Settings {
 
 /// The broker settings of a file as the members share them.
 pub(super) fn shared(config: &Config, name: &str) -> BrokerSettings {
-    let mut broker = BrokerSettings {
-        name: name.to_owned(),
-        max_message_size: config.broker.max_message_size.min(LONGEST_MESSAGE),
-        ..with_memory(&config.broker, &BrokerSettings::default())
-    };
+    let mut broker =
+        BrokerSettings { name: name.to_owned(), ..with_memory(&config.broker, &BrokerSettings::default()) };
     // Older members refuse this setting. Newer ones take the defaults from the journal.
     broker.defaults.channel.max_bytes = 0;
     broker

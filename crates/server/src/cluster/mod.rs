@@ -4,7 +4,8 @@
 //! know how the members agree; `postroad_durable::member` does.
 //!
 //! Where to look: `roles` (the roles, one after the other), `follow` (the loop of a follower), `lead` (what a leader's engine loop has to
-//! do with the others), `transport` (packets between members), `relay` (clients of a follower), `join` and `state` (how a member gets its state),
+//! do with the others), `transport` (packets between members), `relay`, `pacing` and `pipe` (clients of a follower),
+//! `file_passwords` (logins without hashing), `join` and `state` (how a member gets its state),
 //! `call` (requests to other members), `info` (which machines can work together), `common` (settings and users of all members),
 //! `rollout` (when a changed file applies), `secrets` (how they know each other), `damage` (messages that the leader can't read), `requests` (changes of the members),
 //! `duplicates` (two processes as one member), `sites` (active and standby), `backfill` (a standby catches up from disk), `takeover` (a forced
@@ -16,11 +17,14 @@ mod common;
 mod damage;
 mod duplicates;
 pub(crate) mod fencing;
+mod file_passwords;
 mod follow;
 mod gate;
 mod info;
 mod join;
 mod lead;
+mod pacing;
+mod pipe;
 mod relay;
 mod requests;
 pub(crate) mod retired;

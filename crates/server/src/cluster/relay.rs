@@ -5,6 +5,7 @@ use crate::auth::login::{Logins, Users, Via};
 use crate::cluster::MemberGate;
 use crate::cluster::Transport;
 use crate::cluster::call::{self, SECRET, SPEAKS};
+use crate::cluster::pacing::Pacing;
 use crate::http::{
     Leaderless, Limits, Origin, Places, Process, Visitor, console_routes, follower_metrics, member_routes,
     state_of_elected,
@@ -38,8 +39,6 @@ use tower::Service;
 pub(crate) const RELAY: &str = "/cluster/amqp";
 /// The path that responds only while a machine with an empty data folder waits to join.
 pub(super) const EMPTY: &str = "/cluster/empty";
-/// How long a client waits for a leader.
-const PATIENCE: Duration = Duration::from_secs(5);
 /// How long the next attempt waits.
 const REST: Duration = Duration::from_millis(100);
 /// How long a leader may take to answer and to end its connections after another one was elected.
@@ -56,6 +55,7 @@ pub(crate) struct Relay {
     pub(crate) certificates: Certificates,
     /// Places for clients.
     pub(crate) places: Arc<Connections>,
+    pacing: Arc<Pacing>,
     /// Durations of this member's writes.
     pub(super) sync: Arc<Histogram>,
     /// Checks the logins of a forced site switch.
@@ -80,6 +80,7 @@ impl Relay {
             transport,
             certificates,
             places: Arc::new(Connections::new(places)),
+            pacing: Arc::new(Pacing::new()),
             sync: Arc::default(),
             logins: Logins::new(config.security.mode, Users::default()),
             directory: config.data_dir.as_path().into(),
@@ -101,9 +102,10 @@ impl Relay {
         }
         let certificates = tls.then(|| self.certificates.clone());
         let (_stop, stopped) = watch::channel(false);
+        let places = Places::new(Limits::default()).with_overflow(Arc::clone(&self.places));
         let router =
             if listener.options.websocket_only { self.websockets() } else { self.router(gate, loopback) };
-        Places::new(Limits::default()).serve(listener, certificates, router, stopped).await;
+        places.serve(listener, certificates, router, stopped).await;
     }
 
     async fn serve_clients(self, mut listener: Entrance, (protocol, tls): (Protocol, bool)) {
@@ -123,7 +125,7 @@ impl Relay {
         }
     }
 
-    /// A client is a newcomer here until the leader has it, and there until it has logged in.
+    /// A client is a newcomer here during its TLS handshake, and at the leader until it has logged in.
     async fn pass_on(
         &self,
         stream: TcpStream,
@@ -137,6 +139,7 @@ impl Relay {
             () = arrival.give_way.told() => return,
         };
         let Ok(client) = accepted.map_err(|error| tls::report(peer, &error)) else { return };
+        drop(arrival);
         let origin = Origin::new(peer, tls, client.certified(Some(&self.certificates)), options);
         let headers = || {
             let secrets = &self.transport.common().secrets;
@@ -154,7 +157,7 @@ impl Relay {
                     () = self.is_deposed(&leader) => Err("another member is the leader".to_owned()),
                 };
                 match connected {
-                    Ok((stream, _)) => return Some((leader, stream)),
+                    Ok((stream, _)) => return Some((leader, stream.into_inner())),
                     Err(error) => {
                         tracing::debug!(%peer, leader, error, "can't forward a client connection to the leader yet");
                     }
@@ -162,12 +165,11 @@ impl Relay {
                 tokio::time::sleep(REST).await;
             }
         };
-        let Ok(connected) = tokio::time::timeout(PATIENCE, connecting).await else {
+        let Some(connected) = Box::pin(self.pacing.run(connecting)).await else {
             return tracing::warn!(%peer, "client disconnected: the cluster has no leader");
         };
         // This member's role has ended. The client connects again.
         let Some((leader, stream)) = connected else { return };
-        drop(arrival);
         match protocol {
             // Only the leader knows which frames get no reply, so all are acknowledged.
             Protocol::Mqtt | Protocol::Stomp => self.pipe(QuickAck(client), stream, &leader).await,
@@ -178,13 +180,16 @@ impl Relay {
     /// Carries bytes between a client and a leader, as long as that one leads.
     async fn pipe(
         &self,
-        mut client: impl AsyncRead + AsyncWrite + Unpin,
-        mut stream: TokioIo<hyper::upgrade::Upgraded>,
+        client: impl AsyncRead + AsyncWrite,
+        stream: hyper::upgrade::Upgraded,
         leader: &str,
     ) {
         tokio::select! {
-            // How it ended is the client's and the leader's to say.
-            _ = tokio::io::copy_bidirectional(&mut client, &mut stream) => {}
+            piped = super::pipe::pipe(client, stream) => {
+                if let Err(error) = piped {
+                    tracing::debug!(leader, %error, "a relayed connection did not close in order");
+                }
+            }
             // One that stands still, or is cut off, closes no connection.
             () = self.is_given_up(leader) => {}
         }
@@ -331,8 +336,13 @@ async fn ask_leader(State(relay): State<Relay>, mut request: Request) -> Respons
     Origin::pass_on(&mut request, &relay.transport);
     let visitor =
         request.extensions().get::<Visitor>().filter(|_| request.uri().path().starts_with("/api/")).cloned();
-    // A WebSocket goes through as bytes, too.
-    let client = request.headers().contains_key(header::UPGRADE).then(|| hyper::upgrade::on(&mut request));
+    if crate::http::is_websocket_client(&request) {
+        let mut response = pass_on_websocket(relay, leader, request).await;
+        if response.status() != StatusCode::SWITCHING_PROTOCOLS {
+            response.headers_mut().insert(header::CONNECTION, header::HeaderValue::from_static("close"));
+        }
+        return response;
+    }
     // ActiveMQ's interfaces consume and run operations with GET.
     let path = request.uri().path();
     let only_reads =
@@ -342,19 +352,8 @@ async fn ask_leader(State(relay): State<Relay>, mut request: Request) -> Respons
         () = relay.is_given_up(&leader) => Err("another member is the leader".into()),
     };
     match answered {
-        Ok(mut answer) => {
-            if let Some(client) = client.filter(|_| answer.status() == StatusCode::SWITCHING_PROTOCOLS) {
-                let Some(seat) = relay.places.enter() else {
-                    return unavailable("UNAVAILABLE", "this member has reached its max_connections limit");
-                };
-                let server = hyper::upgrade::on(&mut answer);
-                crate::tasks::spawn(async move {
-                    if let (Ok(client), Ok(server)) = (client.await, server.await) {
-                        relay.pipe(TokioIo::new(client), TokioIo::new(server), &leader).await;
-                    }
-                    drop(seat);
-                });
-            } else if matches!(answer.status(), StatusCode::OK | StatusCode::NO_CONTENT) {
+        Ok(answer) => {
+            if matches!(answer.status(), StatusCode::OK | StatusCode::NO_CONTENT) {
                 // The leader has let this client in. Without a free place it stays a newcomer.
                 let _ = visitor.map(|visitor| visitor.admit());
                 let given_up = async move { relay.is_given_up(&leader).await };
@@ -373,6 +372,37 @@ async fn ask_leader(State(relay): State<Relay>, mut request: Request) -> Respons
             ),
         ),
     }
+}
+
+/// A WebSocket goes through as bytes, and waits in the same line as other clients.
+async fn pass_on_websocket(relay: Relay, leader: String, mut request: Request) -> Response {
+    if let Some(visitor) = request.extensions().get::<Visitor>() {
+        visitor.note_seated();
+    }
+    let Some(seat) = relay.places.enter() else {
+        return unavailable("UNAVAILABLE", "this member has reached its max_connections limit");
+    };
+    let client = hyper::upgrade::on(&mut request);
+    let answered = tokio::select! {
+        answered = relay.pacing.run(call::ask(&leader, &relay.certificates, request)) => answered,
+        () = relay.is_deposed(&leader) => Some(Err("another member is the leader".into())),
+    };
+    let mut answer = match answered.unwrap_or_else(|| Err("request timed out".into())) {
+        Ok(answer) => answer,
+        Err(error) => {
+            return unavailable("UNAVAILABLE", &format!("the cluster leader is unreachable: {error}"));
+        }
+    };
+    if answer.status() == StatusCode::SWITCHING_PROTOCOLS {
+        let server = hyper::upgrade::on(&mut answer);
+        crate::tasks::spawn(async move {
+            if let (Ok(client), Ok(server)) = (client.await, server.await) {
+                relay.pipe(TokioIo::new(client), server, &leader).await;
+            }
+            drop(seat);
+        });
+    }
+    answer.map(Body::new)
 }
 
 /// The response of a member that has no leader.

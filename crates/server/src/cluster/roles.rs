@@ -224,6 +224,8 @@ impl Node<'_> {
         };
         crate::tell_ready();
         let relayed = LocalSet::new();
+        relayed
+            .spawn_local(super::file_passwords::verify_in_advance(transport.clone(), self.options.clone()));
         let listeners = sockets.into_iter().map(|bound| relay.clone().serve(bound, gate.clone()));
         let listeners: Vec<_> = listeners.map(|serving| relayed.spawn_local(serving)).collect();
         let next = relayed.block_on(self.runtime, following.follow(Box::new(follower), self.signals))?;

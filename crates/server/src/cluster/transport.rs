@@ -174,11 +174,17 @@ impl Transport {
     }
 
     /// Ends when a member has had no connection for a while. Its clients would otherwise keep their consumers until they time out.
-    pub(crate) async fn lost(&self, member: MemberId) {
+    /// `note_contact` is called whenever the member becomes unreachable or reachable.
+    pub(crate) async fn lost(&self, member: MemberId, note_contact: impl Fn(bool)) {
         let mut reached = Instant::now();
+        let mut is_reached = true;
         while reached.elapsed() < LOST {
             tokio::time::sleep(SILENCE / 2).await;
-            if self.reaches(member) {
+            if is_reached != self.reaches(member) {
+                is_reached = !is_reached;
+                note_contact(is_reached);
+            }
+            if is_reached {
                 reached = Instant::now();
             }
         }

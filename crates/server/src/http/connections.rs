@@ -6,6 +6,7 @@
 
 use super::Origin;
 use crate::reactor::entrance::Entrance;
+use crate::reactor::listener::{Connections, Seat};
 use crate::reactor::socket::Wire;
 use crate::reactor::tls;
 use crate::reactor::tls::Certificates;
@@ -73,12 +74,30 @@ pub(crate) struct Places {
     limits: Limits,
     newcomers: Arc<Newcomers>,
     admitted: Arc<Mutex<BTreeMap<IpAddr, usize>>>,
+    /// The seats of messaging clients, which take the overflow of a reconnect storm over WebSocket.
+    overflow: Option<Arc<Connections>>,
 }
 
 impl Places {
     pub(crate) fn new(limits: Limits) -> Self {
         let newcomers = Arc::new(Newcomers::new(limits.newcomers, limits.grace, limits.most_newcomers));
-        Self { limits, newcomers, admitted: Arc::default() }
+        Self { limits, newcomers, admitted: Arc::default(), overflow: None }
+    }
+
+    /// Lets newcomers for which there is no place borrow one of these seats.
+    pub(crate) fn with_overflow(self, seats: Arc<Connections>) -> Self {
+        Self { overflow: Some(seats), ..self }
+    }
+
+    fn enter(&self, peer: SocketAddr) -> (Stage, GiveWay) {
+        if self.newcomers.is_full()
+            && let Some((seat, newcomer, give_way)) =
+                self.overflow.as_ref().and_then(|seats| seats.lend(peer))
+        {
+            return (Stage::New { _newcomer: newcomer, _seat: Some(seat) }, give_way);
+        }
+        let (newcomer, give_way) = self.newcomers.enter(peer.ip());
+        (Stage::New { _newcomer: newcomer, _seat: None }, give_way)
     }
 
     fn admitted(&self) -> MutexGuard<'_, BTreeMap<IpAddr, usize>> {
@@ -129,8 +148,8 @@ impl Places {
                 continue;
             };
             let options = listener.options.clone();
-            let (newcomer, give_way) = self.newcomers.enter(peer.ip());
-            let stage = Mutex::new(Stage::New(newcomer));
+            let (stage, give_way) = self.enter(peer);
+            let stage = Mutex::new(stage);
             let visitor = Visitor { place: Arc::new(Place { places: self.clone(), peer, stage }) };
             let (tls, router, stop) = (tls.clone(), router.clone(), stop.clone());
             crate::tasks::spawn_local(async move {
@@ -158,15 +177,29 @@ struct Place {
 
 #[derive(Debug)]
 enum Stage {
-    New(#[expect(dead_code, reason = "it counts until it is dropped")] Newcomer),
+    /// Both count until they are dropped.
+    New {
+        _newcomer: Newcomer,
+        _seat: Option<Seat>,
+    },
+    /// It has a seat among the messaging clients.
+    Seated,
     Admitted,
 }
 
 impl Visitor {
+    /// The connection has a seat among the messaging clients, and is no newcomer any more. It must end unless it is upgraded.
+    pub(crate) fn note_seated(&self) {
+        let mut stage = self.place.stage.lock().unwrap_or_else(PoisonError::into_inner);
+        if matches!(*stage, Stage::New { .. }) {
+            *stage = Stage::Seated;
+        }
+    }
+
     /// A request on this connection may do more than look at the broker's health. `false`: there are too many such connections.
     pub(crate) fn admit(&self) -> bool {
         let mut stage = self.place.stage.lock().unwrap_or_else(PoisonError::into_inner);
-        if matches!(*stage, Stage::New(_)) && self.place.places.admit(self.place.peer.ip()) {
+        if matches!(*stage, Stage::New { .. }) && self.place.places.admit(self.place.peer.ip()) {
             *stage = Stage::Admitted;
         }
         matches!(*stage, Stage::Admitted)

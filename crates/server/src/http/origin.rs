@@ -30,6 +30,9 @@ pub(crate) struct Origin {
     /// The member that relays it to the leader. Release 0.4 names none.
     #[serde(default)]
     pub(crate) member: Option<u64>,
+    /// That member aborts the connection unless the client ends it. Releases before 0.6 make no such difference.
+    #[serde(default)]
+    pub(crate) aborts: bool,
 }
 
 const HEADER: HeaderName = HeaderName::from_static("postroad-client");
@@ -43,7 +46,16 @@ impl Origin {
     ) -> Self {
         let (certified, path) = certified.map(|Certified { name, path }| (name, path)).unzip();
         let (checks_user_id, dialect) = (options.check_user_id, options.dialect);
-        Self { peer, tls, certified, path: path.unwrap_or_default(), checks_user_id, dialect, member: None }
+        Self {
+            peer,
+            tls,
+            certified,
+            path: path.unwrap_or_default(),
+            checks_user_id,
+            dialect,
+            member: None,
+            aborts: false,
+        }
     }
 
     /// The client's certificate.
@@ -59,7 +71,7 @@ impl Origin {
 
     /// The header with which a member vouches for these facts.
     pub(crate) fn header(&self, transport: &Transport) -> (HeaderName, String) {
-        let relayed = Self { member: Some(transport.me()), ..self.clone() };
+        let relayed = Self { member: Some(transport.me()), aborts: true, ..self.clone() };
         (HEADER, transport.common().secrets.sign(serde_json::json!(relayed).to_string().as_bytes()))
     }
 

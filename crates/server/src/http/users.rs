@@ -10,7 +10,7 @@ use super::settings::{drop_name, settings};
 use super::shapes;
 use crate::audit::{Kind, Record};
 use crate::auth::login::{Caller, Listed, Logins, Users};
-use crate::auth::passwords::{keep, make};
+use crate::auth::passwords::{in_pool, keep, make};
 use crate::handoff::admin::{AdminError, AdminHandle, Change};
 use crate::startup::define::{USERS, user};
 use axum::response::Response as HttpResponse;
@@ -152,9 +152,7 @@ async fn define(
                 told = Some(made);
                 kept.into()
             }
-            Value::String(text) if !text.is_empty() => {
-                tokio::task::spawn_blocking(move || keep(&text)).await?.into()
-            }
+            Value::String(text) if !text.is_empty() => in_pool(move || keep(&text)).await?.into(),
             _ => return Err(ApiError::bad_value(name, "password", "a password must be a non-empty string")),
         };
     }

@@ -13,7 +13,7 @@ use crate::reactor::unauthenticated::{GiveWay, Newcomer};
 use crate::reactor::{Adapter, Reactor, scheduler};
 use bytes::{Buf, BytesMut};
 use postroad_adapter::Management;
-use postroad_engine::{Command, ConnId, Effect};
+use postroad_engine::{Command, ConnId, DisconnectCause, Effect};
 use postroad_model::login::{Farewell, Login};
 use postroad_model::mention::Mention;
 use postroad_model::refusal::{Code, Refusal};
@@ -42,9 +42,8 @@ const CLOSED_PATIENCE_MS: u64 = 5_000;
 pub(crate) struct Arrival {
     /// From where, and in which protocol.
     pub via: Via,
-    /// Its place among others that nobody knows.
-    #[expect(dead_code, reason = "it counts until it is dropped")]
-    pub newcomer: Newcomer,
+    /// Its place among others that nobody knows, until it has sent credentials.
+    pub newcomer: Option<Newcomer>,
     /// Tells it to leave.
     pub give_way: GiveWay,
     /// The user that its certificate names.
@@ -73,19 +72,24 @@ pub(crate) async fn serve(
     serve_relayed(stream, adapter, conn, arrival, None, reactor).await
 }
 
-/// As [`serve`]. A connection that comes through another `member` of the cluster also ends when that member is lost.
+/// As [`serve`]. A connection that a `relay` passes on also ends when that member is lost, and a broken relay is not the client's fault.
 pub(crate) async fn serve_relayed(
     stream: impl Stream,
     adapter: Adapter,
     conn: ConnId,
     arrival: Option<Arrival>,
-    member: Option<u64>,
+    relay: Option<RelayingMember>,
     reactor: Rc<Reactor>,
 ) -> Option<String> {
     let mut connection = Connection::new(stream, adapter, conn, arrival, &reactor);
+    // A client may give up a frozen member, and replace its connection, before that member counts as lost.
+    let note_contact = |is_reached| {
+        let cause = if is_reached { DisconnectCause::Client } else { DisconnectCause::Broker };
+        reactor.engine.send(Input::Command(Box::new(Command::SetDisconnectCause { conn, cause })));
+    };
     let lost = async {
-        match reactor.transport.as_ref().zip(member) {
-            Some((transport, member)) => Box::pin(transport.lost(member)).await,
+        match reactor.transport.as_ref().zip(relay) {
+            Some((transport, relay)) => Box::pin(transport.lost(relay.member, note_contact)).await,
             None => pending().await,
         }
     };
@@ -93,8 +97,19 @@ pub(crate) async fn serve_relayed(
         ended = connection.run(false) => ended,
         () = lost => Err(io::Error::new(io::ErrorKind::TimedOut, "the member that relays this connection does not respond")),
     };
+    if relay.is_some_and(|relay| relay.aborts) && connection.stream.was_aborted() {
+        connection.blame_broker();
+    }
     connection.end(ended).await;
     connection.adapter.unanswered()
+}
+
+/// The member of the cluster through which a client is connected.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct RelayingMember {
+    pub(crate) member: u64,
+    /// It closes the stream in order if the client ends it, and aborts it otherwise.
+    pub(crate) aborts: bool,
 }
 
 /// A connection. Each sleeping device has one, so parts that are large or rare lie in boxes.
@@ -264,6 +279,11 @@ impl<S: Stream> Connection<S> {
         }
     }
 
+    /// The coming end of this connection uses up no delivery attempt.
+    fn blame_broker(&mut self) {
+        self.commands.push(Command::SetDisconnectCause { conn: self.conn, cause: DisconnectCause::Broker });
+    }
+
     /// Tells the engine of the end.
     async fn end(&mut self, ended: io::Result<Left>) {
         match ended {
@@ -315,7 +335,7 @@ impl<S: Stream> Connection<S> {
                 }
                 Woken::Deadline => {
                     // Frames that came while this process stood still count as in time.
-                    if self.reads() && matches!(self.read()?, Read::End) {
+                    if self.reads_at_deadline() && matches!(self.read()?, Read::End) {
                         return Ok(Left::Ended);
                     }
                     self.pass_deadline();
@@ -420,7 +440,7 @@ impl<S: Stream> Connection<S> {
     /// A peer is not silent while a record or a message of it is coming, however slowly, nor while it is not read.
     fn pass_deadline(&mut self) {
         let (now, received) = (self.place.threads.clock.mono(), self.stream.received());
-        if std::mem::replace(&mut self.received, received) != received || self.adapter.is_clogged() {
+        if std::mem::replace(&mut self.received, received) != received || !self.reads() {
             self.adapter.note_life(now);
         }
         self.adapter.deadline(now, &mut self.commands);
@@ -429,6 +449,11 @@ impl<S: Stream> Connection<S> {
     /// Whether what the client sends can be taken.
     fn reads(&self) -> bool {
         self.login.is_none() && !self.adapter.is_clogged()
+    }
+
+    /// A client that waits for its login is read too, because it may have given up, and must not keep its seat.
+    fn reads_at_deadline(&self) -> bool {
+        self.reads() || (self.login.is_some() && self.input.is_empty())
     }
 
     /// How long the client may take nothing of what waits for it, in milliseconds.
@@ -544,7 +569,9 @@ impl<S: Stream> Connection<S> {
 
     /// Has credentials looked at, if some came.
     fn begin_login(&mut self) {
-        let (Some(request), Some(arrival)) = (self.adapter.poll_login(), &self.arrival) else { return };
+        let (Some(request), Some(arrival)) = (self.adapter.poll_login(), &mut self.arrival) else { return };
+        // From here on the client waits for the broker, so it is not closed as an idle stranger.
+        arrival.newcomer = None;
         let (logins, via) = (self.place.threads.logins.clone(), arrival.via);
         let certified = arrival.certified.clone().filter(|certified| certified.name == request.user);
         self.login = Some(Box::pin(async move {
@@ -597,6 +624,7 @@ impl<S: Stream> Connection<S> {
 
     fn logged_in(&mut self, result: Result<Caller, LoginError>) {
         self.login = None;
+        self.adapter.note_life(self.place.threads.clock.mono());
         let login = match result {
             Ok(caller) => {
                 let login = match caller.is_of_company() {
@@ -626,6 +654,7 @@ impl<S: Stream> Connection<S> {
         let Caller { user, via, .. } = &*caller;
         tracing::info!(%user, peer = %via.peer, "disconnecting a user who {why}");
         let text = format!("the {} {why}", Mention::User(user));
+        self.blame_broker();
         self.adapter.shut_down(Farewell::Removed(&text), &mut self.commands);
     }
 

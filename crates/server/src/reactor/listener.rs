@@ -5,7 +5,7 @@ use crate::reactor::connection::{Arrival, Connection};
 use crate::reactor::entrance::Entrance;
 use crate::reactor::protocols::{Accepted, Row};
 use crate::reactor::tls::Tls;
-use crate::reactor::unauthenticated::Newcomers;
+use crate::reactor::unauthenticated::{GiveWay, Newcomer, Newcomers};
 use crate::reactor::{Adapter, Reactor, tls};
 use crate::startup::broker::Bound;
 use postroad_durable::ConnIds;
@@ -18,7 +18,7 @@ use std::time::Duration;
 use tokio::net::TcpStream;
 
 /// Connections that wait to be accepted.
-const BACKLOG: u32 = 1_024;
+const BACKLOG: u32 = 4_096;
 /// Connections at most that have not logged in and opened, and the part of all that they may be.
 const NEWCOMERS: usize = 256;
 const NEWCOMERS_PART: usize = 4;
@@ -86,7 +86,17 @@ impl Connections {
                 "max_connections limit reached: refusing new connections"
             );
         }
-        Some((seat?, Arrival { via, newcomer, give_way, certified: None }))
+        Some((seat?, Arrival { via, newcomer: Some(newcomer), give_way, certified: None }))
+    }
+
+    /// Seats an HTTP connection, which may become a WebSocket client, while half of the seats are free.
+    pub(crate) fn lend(self: &Arc<Self>, peer: SocketAddr) -> Option<(Seat, Newcomer, GiveWay)> {
+        if self.table.lock().unwrap_or_else(PoisonError::into_inner).open >= self.limit / 2 {
+            return None;
+        }
+        let seat = self.enter()?;
+        let (newcomer, give_way) = self.newcomers.enter(peer.ip());
+        Some((seat, newcomer, give_way))
     }
 
     /// A seat for a new connection, unless there are too many.

@@ -37,8 +37,12 @@ pub(crate) trait Stream {
     }
 
     /// The TCP socket below the stream.
-    #[cfg_attr(not(target_os = "linux"), expect(dead_code, reason = "only Linux has TCP_QUICKACK"))]
     fn tcp(&self) -> Option<&TcpStream>;
+
+    /// Whether the peer has ended the stream without an orderly close.
+    fn was_aborted(&mut self) -> bool {
+        self.tcp().is_some_and(was_reset)
+    }
 
     /// Sends the TCP acknowledgement of what was read now, and not up to 40 ms later. Only Linux has the option.
     fn acknowledge(&self) {
@@ -83,6 +87,11 @@ impl Stream for Option<TcpStream> {
     fn try_write(&mut self, chunks: &[IoSlice<'_>]) -> Poll<io::Result<usize>> {
         Stream::try_write(present(self)?, chunks)
     }
+}
+
+/// A reset is reported to only one read or write, but it leaves the socket without a peer.
+pub(super) fn was_reset(socket: &TcpStream) -> bool {
+    socket.peer_addr().is_err()
 }
 
 /// The socket, unless it was taken out.

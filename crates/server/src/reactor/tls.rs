@@ -3,7 +3,7 @@
 pub(crate) use crate::auth::certificates::Certificates;
 use crate::auth::login::Certified;
 use crate::reactor::dial::Access;
-use crate::reactor::stream::{Movable, Stream, present};
+use crate::reactor::stream::{Movable, Stream, present, was_reset};
 use bytes::BytesMut;
 use postroad_tls::{Facts, FileError, Identity, ServerName, Trust};
 use std::io::{self, IoSlice};
@@ -202,6 +202,15 @@ impl Stream for Tls {
 
     fn try_write(&mut self, chunks: &[IoSlice<'_>]) -> Poll<io::Result<usize>> {
         Pin::new(self).poll_write_vectored(&mut Context::from_waker(Waker::noop()), chunks)
+    }
+
+    /// A proxy may turn a reset into an orderly close, but can't add `close_notify`.
+    fn was_aborted(&mut self) -> bool {
+        self.tcp().is_some_and(was_reset)
+            || matches!(
+                Pin::new(self).poll_fill_buf(&mut Context::from_waker(Waker::noop())),
+                Poll::Ready(Err(_))
+            )
     }
 
     fn has_unsent(&self) -> bool {

@@ -88,6 +88,13 @@ impl Newcomers {
         (Newcomer { among: Arc::clone(self), number }, GiveWay(Some(told)))
     }
 
+    /// Whether one more would close a connection within its grace period.
+    pub(crate) fn is_full(&self) -> bool {
+        let mut waiting = self.waiting();
+        self.make_way(&mut waiting, Instant::now());
+        waiting.all.len() >= self.most
+    }
+
     /// Closes those that are too many.
     fn make_way(&self, waiting: &mut Waiting, now: Instant) {
         while waiting.all.len() > self.limit {

@@ -470,6 +470,7 @@ fn spawn_threads(
         // Nobody waits for the report of a broker that was dropped.
         let _ = report.send(engine.run().await);
     };
+    let places = Places::new(Limits::default()).with_overflow(reactor.receivers().connections);
     let (sockets, upgraded) = mpsc::unbounded_channel();
     let (broker, max_message_size) = (config.broker.name.clone(), config.broker.max_message_size);
     let home = crate::reactor::bridges::Home { admin: operators.admin.clone(), broker, max_message_size };
@@ -503,7 +504,7 @@ fn spawn_threads(
         let fencing = fence.map(|fence| crate::tasks::spawn_local(fence.watch(certificates.clone())));
         let notices = notices.pass_on(operators.admin.clone(), stop.clone());
         let audit = audit.run(operators.admin.clone(), stop.clone());
-        tokio::join!(notices, audit, serve_http(http, operators, certificates, sockets, stop));
+        tokio::join!(notices, audit, serve_http(http, places, operators, certificates, sockets, stop));
         disk.abort();
         fencing.iter().for_each(tokio::task::JoinHandle::abort);
     })?);
@@ -546,6 +547,7 @@ struct Operators {
 /// Serves operators: those who come to the HTTP listeners, and those of other brokers, who come over links.
 async fn serve_http(
     bound: Vec<Bound>,
+    places: Places,
     Operators { admin: handle, info, asked }: Operators,
     certificates: Certificates,
     sockets: mpsc::UnboundedSender<Upgraded>,
@@ -563,7 +565,6 @@ async fn serve_http(
     let routes = move || crate::http::remote_router(admin, facts);
     crate::tasks::spawn_local(crate::http::answer_remote(asked, routes, handle.clone()));
     let mut servers = Vec::new();
-    let places = Places::new(Limits::default());
     for Bound { address, loopback, tls, options, socket, .. } in bound {
         // An operator who let others in without logins has said that everybody may, by whatever name.
         let info = ServerInfo { any_host: !loopback, ..info.clone() };
