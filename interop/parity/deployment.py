@@ -6,6 +6,7 @@ import time
 import threading
 
 from harness import Broker
+from harness.launcher import IS_CLUSTER, LAUNCHER
 from harness.ports import free_ports
 from scenario import PASSWORD
 from sites import complete_logins
@@ -74,6 +75,9 @@ class Site:
     def restart(self, how="stop"):
         """ActiveMQ shares its JVM with the clients, so it always stops in order. A kill of Postroad must have the same outcome."""
         self._stop_activemq()
+        if self.is_postroad and IS_CLUSTER:
+            subprocess.run([LAUNCHER, "fault", self.folder, "kill-leader" if how == "kill" else "rolling-restart"], check=True)
+            return
         if self.is_postroad and how == "kill":
             self.postroad.kill()
         elif self.is_postroad:

@@ -4,6 +4,7 @@ import dataclasses
 import itertools
 import time
 
+from harness.launcher import IS_CLUSTER
 from run import Run
 
 SLOW_PACE = 4
@@ -54,7 +55,9 @@ def judge(driver, scenario):
 
 
 def _compare(driver, scenario, reference):
-    for deployment in scenario.deployments():
+    # A migration drains into one isolated process.
+    needs_one_process = IS_CLUSTER and any(op["op"] == "migrate" for op in scenario.history)
+    for deployment in ["postroad"] if needs_one_process else scenario.deployments():
         if found := differences(reference.outcome, Run(driver, scenario, deployment, reference).play().outcome):
             return Verdict("different", deployment, found)
     return Verdict("same")

@@ -9,6 +9,7 @@ import pytest
 from driver import Driver
 from features import ALL
 from generator import Generator, generate
+from harness.launcher import IS_CLUSTER
 from judge import judge, shrink
 from run import Run
 from scenario import Scenario
@@ -17,8 +18,8 @@ from scenario import Scenario
 SEEDS = [325, 344, 374, 848, 951, 1017, 1111, 1576, 1644, 1657, 1832, 2325, 2405]
 SCENARIOS = {file.stem: Scenario.load(file) for file in sorted(pathlib.Path(__file__).parent.glob("scenarios/*.json"))}
 SCENARIOS.update({f"seed-{seed}": generate(seed, ALL) for seed in SEEDS})
-# A run mostly waits.
-JOBS = 6
+# A run mostly waits. With clusters it has up to nine brokers.
+JOBS = 2 if IS_CLUSTER else 6
 
 
 @pytest.fixture(scope="module")

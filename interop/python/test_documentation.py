@@ -2,14 +2,13 @@
 
 import functools
 import re
-import shutil
 import signal
 import subprocess
-import sys
 
 import pytest
 
 from harness.broker import BINARY, ROOT
+from harness.guides import GUIDES, build_program
 from harness.machine import page_as_script, run_alone
 from harness.waiting import eventually
 
@@ -66,24 +65,10 @@ def test_the_java_of_the_guide_is_that_of_its_test():
     assert blocks and [block for block in blocks if unindented(block) not in unindented(test)] == []
 
 
-# The page, its program's file, the suite whose library it uses, the command that builds it, and the one that runs it.
-GUIDES = [
-    ("python", "work.py", None, "true", [sys.executable, "work.py"]),
-    ("javascript", "work.cjs", "node/package*.json", "npm ci --no-audit --no-fund --prefer-offline", ["node", "work.cjs"]),
-    ("go", "work.go", "go/go.*", "go build -o work work.go", ["./work"]),
-    ("c", "work.c", None, "cc -Wall -Werror work.c -lqpid-proton -o work", ["./work"]),
-]
-
-
 @pytest.mark.parametrize("page, file, library, build, command", GUIDES, ids=[guide[0] for guide in GUIDES])
 def test_the_program_of_a_client_guide(open_broker, tmp_path, page, file, library, build, command):
     """It uses a queue and a topic, and after a crash of the broker gets a publication from the time when it was offline."""
-    code = re.search(rf"^(?://|#) {file}\n(.*?)^```", (DOCS / "clients" / f"{page}.md").read_text(), re.MULTILINE | re.DOTALL)[1]
-    (tmp_path / file).write_text(code.replace("5672", str(open_broker.amqp_port)))
-    for manifest in (ROOT / "interop").glob(library) if library else []:
-        shutil.copy(manifest, tmp_path)
-    built = subprocess.run(build, shell=True, cwd=tmp_path, capture_output=True, text=True, timeout=600)
-    assert built.returncode == 0, built.stderr
+    build_program(page, file, library, build, tmp_path, [open_broker.amqp_port] * 3)
 
     def printed():
         return set((tmp_path / "printed").read_text().splitlines())

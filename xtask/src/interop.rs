@@ -239,6 +239,8 @@ pub(crate) struct Suites {
     broker: PathBuf,
     /// The compatibility of brokers whose tests name none, if not the launcher's default.
     compatibility: Option<&'static str>,
+    /// Each broker is a cluster of three.
+    is_cluster: bool,
 }
 
 impl Suites {
@@ -250,7 +252,20 @@ impl Suites {
     fn of(workspace: &Workspace, broker: PathBuf) -> Self {
         let (sources, output) = (workspace.root().join("interop"), workspace.output().join("interop"));
         let requirements = sources.join("python").join("requirements.txt");
-        Self { sources, deselected: Vec::new(), requirements, output, broker, compatibility: None }
+        Self {
+            sources,
+            deselected: Vec::new(),
+            requirements,
+            output,
+            broker,
+            compatibility: None,
+            is_cluster: false,
+        }
+    }
+
+    /// The same tests through a follower of a cluster.
+    pub(crate) fn on_cluster(self) -> Self {
+        Self { is_cluster: true, ..self }
     }
 
     /// The same broker under the tests of an earlier release, at the compatibility that they expect.
@@ -287,6 +302,7 @@ impl Suites {
         let mut command = Command::new(program.as_ref());
         command.args(arguments).current_dir(self.sources.join(folder)).env("POSTROAD_BIN", &self.broker);
         command.envs(self.compatibility.map(|value| ("POSTROAD_TEST_COMPATIBILITY", value)));
+        command.envs(self.is_cluster.then_some((crate::on_cluster::SWITCH, "1")));
         command
     }
 

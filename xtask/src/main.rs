@@ -16,6 +16,7 @@ mod instructions;
 mod interop;
 mod lint;
 mod mqi;
+mod on_cluster;
 mod pgo;
 mod releases;
 mod report;

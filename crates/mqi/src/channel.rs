@@ -82,6 +82,18 @@ fn variable(name: &str) -> Option<String> {
     std::env::var(name).ok().filter(|value| !value.is_empty())
 }
 
+/// The time after which a silent broker is given up, if the environment sets one.
+fn configured_timeout() -> Result<Option<Duration>> {
+    let Some(text) = variable("POSTROAD_MQI_TIMEOUT_SECONDS") else { return Ok(None) };
+    match text.parse::<u16>() {
+        Ok(seconds @ 1..) => Ok(Some(Duration::from_secs(seconds.into()))),
+        _ => Err(fail(
+            mq::MQRC_ENVIRONMENT_ERROR,
+            format!("POSTROAD_MQI_TIMEOUT_SECONDS is '{text}': set it to a number from 1 to 65535"),
+        )),
+    }
+}
+
 impl Plan {
     pub(crate) fn of(request: &ConnectRequest) -> Result<Self> {
         check_options(request.options, RECONNECT | SHARING | MET | INEFFECTIVE, &[RECONNECT, SHARING])?;
@@ -101,6 +113,7 @@ impl Plan {
             variable("POSTROAD_USER")
                 .map(|user| (user, secret_variable("POSTROAD_PASSWORD").unwrap_or_default()))
         });
+        let timeout = configured_timeout()?;
         let mut targets = Vec::new();
         for channel in &channels {
             let trust = trust(channel, request.tls.as_ref())?;
@@ -110,7 +123,9 @@ impl Plan {
                     ConnectOptions::new(Url { tls: trust.is_some(), host, port, user, password });
                 options.container_id =
                     options.container_id.replace("postroad-client", &format!("mqi-{application}"));
-                targets.push(ConnectOptions { trust: trust.clone(), timeout: TIMEOUT, ..options });
+                options.timeout = timeout.unwrap_or(TIMEOUT);
+                options.idle_timeout = timeout.or(options.idle_timeout);
+                targets.push(ConnectOptions { trust: trust.clone(), ..options });
             }
         }
         let reconnect = match (

@@ -9,18 +9,25 @@ use std::time::Duration;
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<(), Box<dyn Error>> {
-    stay_connected("amqp://127.0.0.1:5672", |text| println!("{text}")).await
+    // The arguments are the URLs of a cluster's members.
+    let mut urls: Vec<String> = std::env::args().skip(1).collect();
+    if urls.is_empty() {
+        urls.push("amqp://127.0.0.1:5672".to_owned());
+    }
+    stay_connected(&urls, |text| println!("{text}")).await
 }
 
-async fn stay_connected(url: &str, handle: impl Fn(String)) -> Result<(), Box<dyn Error>> {
-    let mut options = ConnectOptions::new(url.parse()?);
-    "billing".clone_into(&mut options.container_id);
-    loop {
+async fn stay_connected(urls: &[String], handle: impl Fn(String)) -> Result<(), Box<dyn Error>> {
+    for url in urls.iter().cycle() {
+        let mut options = ConnectOptions::new(url.parse()?);
+        "billing".clone_into(&mut options.container_id);
+        options.idle_timeout = Some(Duration::from_secs(5));
         if let Err(error) = run(&options, &handle).await {
             eprintln!("reconnecting: {error}");
         }
         tokio::time::sleep(Duration::from_secs(1)).await;
     }
+    Ok(())
 }
 
 async fn run(options: &ConnectOptions, handle: impl Fn(String)) -> Result<(), Box<dyn Error>> {
@@ -76,7 +83,7 @@ mod tests {
         let (handled, texts) = std::sync::mpsc::channel();
         let target = url.clone();
         std::thread::spawn(move || {
-            block_on(stay_connected(&target, |text| drop(handled.send(text)))).is_ok()
+            block_on(stay_connected(&[target], |text| drop(handled.send(text)))).is_ok()
         });
         let mut texts = std::iter::from_fn(|| texts.recv_timeout(Duration::from_secs(30)).ok());
         assert_eq!(texts.by_ref().take(2).collect::<Vec<_>>(), ["order 1", "hello"]);

@@ -3,7 +3,7 @@
 use crate::interop::{self, Part};
 use crate::report::Report;
 use crate::workspace::Workspace;
-use crate::{activemq, deployment, fuzz, instructions, lint, releases, rust, sim, soak, tidy};
+use crate::{activemq, deployment, fuzz, instructions, lint, on_cluster, releases, rust, sim, soak, tidy};
 
 /// A group of stages. Tiers run in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -92,12 +92,14 @@ pub(super) fn all() -> Vec<Stage> {
     stages.add("soaks", soak::ci);
     stages.add("activemq", activemq::ci);
     stages.add("mqi", |workspace, report| interop::mqi(workspace, &[], report));
+    stages.add("cluster sample", on_cluster::sample);
     for suite in ["node", "go"] {
         stages.add(suite, move |workspace, report| interop::part(workspace, suite, Part::Rest, report));
     }
 
     stages.tier = Tier::Long;
     add_long(&mut stages);
+    add_cluster(&mut stages);
     stages.all
 }
 
@@ -146,6 +148,22 @@ fn add_long(stages: &mut Stages) {
         let name = format!("twins {piece}/{}", sim::TWIN_PIECES);
         stages.add(name, move |workspace, report| sim::twins(workspace, piece, report));
     }
+}
+
+fn add_cluster(stages: &mut Stages) {
+    for (name, subjects) in on_cluster::PYTHON {
+        stages.add(format!("cluster {name}"), move |workspace, report| {
+            on_cluster::python(workspace, subjects, report)
+        });
+    }
+    for suite in ["java", "node", "go"] {
+        stages.add(format!("cluster {suite}"), move |workspace, report| {
+            on_cluster::suite(workspace, suite, report)
+        });
+    }
+    stages.add("cluster mqi", on_cluster::mqi);
+    stages.add("cluster parity", |workspace, report| on_cluster::parity(workspace, "", report));
+    stages.add("client failover", on_cluster::client_pages);
 }
 
 #[cfg(test)]

@@ -68,14 +68,23 @@ impl Cluster {
         lock.lock()?;
         fs::create_dir_all(&data)?;
         let template = Template::read(&config, binary, &data)?;
-        Ok(Self { binary: binary.into(), directory, data, arguments, template, lock, running: BTreeMap::new() })
+        Ok(Self {
+            binary: binary.into(),
+            directory,
+            data,
+            arguments,
+            template,
+            lock,
+            running: BTreeMap::new(),
+        })
     }
 
     /// The entry member starts last, so that it finds a leader.
     fn start_all(&mut self) -> io::Result<()> {
         (0..ENTRY).try_for_each(|member| self.start(member))?;
         for (&member, process) in &self.running {
-            Launcher::new(&self.binary, &self.directory).await_ready(process.id(), self.template.probe(member))?;
+            Launcher::new(&self.binary, &self.directory)
+                .await_ready(process.id(), self.template.probe(member))?;
         }
         self.start(ENTRY)
     }
@@ -152,7 +161,9 @@ impl Cluster {
         let list: Value = serde_json::from_str(&endpoint.get("/api/v1/members", TIMEOUT)?)?;
         let rows = || list["items"].as_array().into_iter().flatten();
         let voters = rows().filter(|row| row["role"] == "voter" && row["reached"] == true).count();
-        let leads = |member: &u8| rows().any(|row| row["role"] == "leader" && row["address"] == self.template.url(*member));
+        let leads = |member: &u8| {
+            rows().any(|row| row["role"] == "leader" && row["address"] == self.template.url(*member))
+        };
         match (0..ENTRY).find(leads) {
             Some(leader) if voters == 2 => Ok(leader),
             _ => Err(io::Error::other(format!("the cluster is not whole: {list}"))),

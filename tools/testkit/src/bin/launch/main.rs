@@ -66,7 +66,8 @@ fn serve(binary: &str, directory: &str, arguments: &[String]) -> io::Result<()> 
 fn die_with(parent: &str) -> io::Result<()> {
     #[cfg(target_os = "linux")]
     rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::KILL))?;
-    if cfg!(target_os = "linux") && std::os::unix::process::parent_id() == parse::<u32>("process id", parent)? {
+    if cfg!(target_os = "linux") && std::os::unix::process::parent_id() == parse::<u32>("process id", parent)?
+    {
         return Ok(());
     }
     Err(io::Error::other("a cluster member needs Linux, and a running launcher"))

@@ -66,7 +66,9 @@ impl Template {
                 listener["address"] = at(port).into();
             }
         }
-        for (address, tls) in [(at(self.http_port), self.has_member_tls), (self.probe(member).to_string(), false)] {
+        for (address, tls) in
+            [(at(self.http_port), self.has_member_tls), (self.probe(member).to_string(), false)]
+        {
             listeners.push(toml! { protocol = "http" address = address tls = tls }.into());
         }
         let mut cluster = Table::new();
@@ -101,11 +103,15 @@ fn certificates(binary: &str, directory: &Path) -> io::Result<Table> {
     let tls = directory.join("tls");
     if !tls.exists() {
         let hosts = (0..=ENTRY).map(|member| format!("--host={}", host(member)));
-        let init = Command::new(binary).arg("init").arg(directory.join("unused.toml")).args(hosts).output()?;
+        let init =
+            Command::new(binary).arg("init").arg(directory.join("unused.toml")).args(hosts).output()?;
         if !init.status.success() {
             return Err(io::Error::other(String::from_utf8_lossy(&init.stderr)));
         }
     }
     let files = [("certificate", "broker.pem"), ("key", "broker.key"), ("ca", "ca.pem")];
-    Ok(files.into_iter().map(|(key, name)| (key.into(), tls.join(name).display().to_string().into())).collect())
+    Ok(files
+        .into_iter()
+        .map(|(key, name)| (key.into(), tls.join(name).display().to_string().into()))
+        .collect())
 }

@@ -35,6 +35,7 @@ import javax.transaction.xa.XAResource;
 import javax.transaction.xa.Xid;
 import org.apache.activemq.ActiveMQXAConnectionFactory;
 import org.apache.activemq.command.XATransactionId;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.function.Executable;
 import org.junit.jupiter.api.io.TempDir;
@@ -233,7 +234,9 @@ class ActiveMqXaTest extends ActiveMqBase {
         }
     }
 
+    /** It forms a cluster from single processes. */
     @Test
+    @Tag("single-broker")
     void aClientThatFailsOverCommitsOnceAtTheNextLeader() throws Exception {
         Broker leader = new Broker("C", "openwire", "");
         List<Broker> others = List.of(new Broker("C", "openwire", "", leader), new Broker("C", "openwire", "", leader));

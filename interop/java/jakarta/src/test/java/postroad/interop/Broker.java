@@ -107,6 +107,19 @@ final class Broker {
         start();
     }
 
+    /** Sends a signal such as `STOP` to the broker. */
+    void signal(String name) throws IOException, InterruptedException {
+        if (new ProcessBuilder("sh", "-c", "kill -" + name + " " + process.pid()).start().waitFor() != 0) {
+            throw new IOException("failed to send " + name);
+        }
+    }
+
+    /** Changes the configuration file for the next start. */
+    void configure(UnaryOperator<String> change) throws IOException {
+        Path file = folder.resolve("broker.toml");
+        Files.writeString(file, change.apply(Files.readString(file)));
+    }
+
     /** Runs a command of the command line for this broker. The text that it prints, after `failed: ` if it fails. */
     String command(String... words) {
         try {
