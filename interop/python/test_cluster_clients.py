@@ -93,9 +93,9 @@ def test_logins_that_wait_for_hashing_hold_up_no_other_user(make_broker, send):
 
 
 def test_the_wait_for_hashing_does_not_count_toward_login_timeout(make_broker, send):
-    rounds = 4_000_000
+    rounds = 2_000_000
     user = hashed_user("slow", rounds, hashlib.pbkdf2_hmac("sha256", b"secret", b"slow".ljust(16), rounds))
-    broker = make_broker(user + '[limits]\nlogin_timeout = "1s"\n')
+    broker = make_broker(user + '[limits]\nlogin_timeout = "500ms"\n')
     device = send(broker.mqtt_port, connect_packet("device", "slow", "secret"))
     broker.connect(user="slow", password="secret").round_trip()
     assert device.recv(4) == ACCEPTED

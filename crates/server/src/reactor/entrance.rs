@@ -23,10 +23,31 @@ const LONGEST_REST: usize = 4_096;
 /// The least time between two lines of the log about refused addresses.
 const TELL_EVERY: Duration = Duration::from_secs(1);
 
+/// Connections that are accepted before those get their turn.
+const BATCH: u32 = 16;
+
+/// Keeps a thread from accepting connections faster than it serves them. They would be closed as idle before they are read, and
+/// would hold up a member's heartbeats.
+#[derive(Debug, Default)]
+pub(super) struct AcceptPace {
+    accepted: u32,
+}
+
+impl AcceptPace {
+    /// Call it before each accept, within a `LocalSet`.
+    pub(super) async fn wait(&mut self) {
+        self.accepted = (self.accepted + 1) % BATCH;
+        if self.accepted == 0 {
+            crate::tasks::yield_to_sockets().await;
+        }
+    }
+}
+
 /// The socket of a listener.
 #[derive(Debug)]
 pub(crate) struct Entrance {
     socket: TcpListener,
+    pace: AcceptPace,
     pub(crate) options: ListenerOptions,
     reading: JoinSet<Option<(TcpStream, SocketAddr)>>,
     by_age: VecDeque<AbortHandle>,
@@ -37,11 +58,20 @@ pub(crate) struct Entrance {
 
 impl Entrance {
     pub(crate) fn new(socket: TcpListener, options: ListenerOptions) -> Self {
-        Self { socket, options, reading: JoinSet::new(), by_age: VecDeque::new(), refused: 0, told: None }
+        Self {
+            socket,
+            pace: AcceptPace::default(),
+            options,
+            reading: JoinSet::new(),
+            by_age: VecDeque::new(),
+            refused: 0,
+            told: None,
+        }
     }
 
     /// The next client that may connect, and its address. Nothing is lost if the wait is given up.
     pub(crate) async fn accept(&mut self) -> io::Result<(TcpStream, SocketAddr)> {
+        self.pace.wait().await;
         loop {
             let (stream, peer) = self.next().await?;
             if self.options.admits(peer.ip()) {

@@ -2,6 +2,7 @@
 //! messages. Where a message ends means nothing. STOMP comes in text, too, and goes out with one frame in each message.
 
 use crate::auth::login::Via;
+use crate::reactor::entrance::AcceptPace;
 use crate::reactor::listener::keep_backlog_out;
 use crate::reactor::protocols::{Accepted, Row};
 use crate::reactor::socket::{Detached, Wire};
@@ -48,7 +49,9 @@ pub(crate) struct Upgraded {
 /// Serves those who came by HTTP, until nobody can come any more.
 pub(super) async fn accept(reactor: Rc<Reactor>, mut upgraded: mpsc::UnboundedReceiver<Upgraded>) {
     let mut stop = reactor.stop.clone();
+    let mut pace = AcceptPace::default();
     loop {
+        pace.wait().await;
         let next = tokio::select! {
             next = upgraded.recv() => next,
             _ = stop.wait_for(|stop| *stop) => return,
