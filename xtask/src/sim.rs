@@ -18,6 +18,7 @@ pub(crate) const LONG: &[(&str, &str)] = &[
     ("sim cluster 1/2", "--cluster --runs 250"),
     ("sim cluster 2/2", "--cluster --seed 251 --runs 250"),
     ("sim sites", "--sites --runs 600"),
+    ("sim maintenance", "--maintenance --runs 160"),
     ("sim disks", "--disks --runs 400"),
 ];
 

@@ -282,9 +282,53 @@ pub struct MemberView {
     pub differs: bool,
     /// Host of a duplicate process that is trying to connect with this member's identity, if any.
     pub twin: Option<std::net::IpAddr>,
+    /// The member's own latest report. Members before release 0.6 send none.
+    pub health: Option<MemberHealth>,
     /// The findings of the leader.
     #[serde(flatten)]
     pub concerns: Concerns,
+}
+
+impl MemberView {
+    /// Whether the member can be relied on for a majority.
+    #[must_use]
+    pub fn is_healthy(&self) -> bool {
+        /// The entries that a member without a report may lack.
+        const NEARLY: u64 = 64;
+        let keeps_up = self
+            .health
+            .map_or(self.behind <= NEARLY, |it| matches!(it.state, MemberState::Ok | MemberState::Slow));
+        self.reached && keeps_up && !self.disk_full && !self.differs
+    }
+}
+
+/// The health of a cluster member.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct MemberHealth {
+    pub state: MemberState,
+    /// Milliseconds that the latest journal write took until it was synced, or that an unfinished write or read has waited.
+    pub sync_ms: u64,
+    /// Milliseconds for which the disk has been slow without a break.
+    pub slow_for_ms: u64,
+    /// Milliseconds for which the member has been catching up; 0 while it keeps up.
+    pub lag_ms: u64,
+    pub machine: crate::MachineView,
+}
+
+/// The most urgent condition of a cluster member.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum MemberState {
+    Ok,
+    Slow,
+    CatchingUp,
+    FetchingSnapshot,
+    Stalled,
+    DiskFull,
+    #[default]
+    #[serde(other)]
+    Unreachable,
 }
 
 /// The leader's findings about a member.

@@ -23,6 +23,17 @@ pub struct Vote {
     pub term: u64,
     /// Whom it voted for in that term; 0 for nobody.
     pub member: MemberId,
+    /// Milliseconds for which it votes for nobody after a start; 0 for the default. The owner stores it behind the older fields.
+    #[serde(skip)]
+    pub promise_ms: u64,
+}
+
+impl Vote {
+    /// No vote yet in this term.
+    #[must_use]
+    pub const fn none_in(term: u64) -> Self {
+        Self { term, member: 0, promise_ms: 0 }
+    }
 }
 
 /// The use of an entry.

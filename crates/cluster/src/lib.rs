@@ -8,11 +8,12 @@
 //!
 //! Where to look: `group` (the calls), `entry` and `fault` (their values),
 //! `tail` (the latest entries, in memory), `packet` (bytes between members), `members`
-//! (who they are, and how that changes), `past` (facts that outlast entries).
+//! (who they are, and how that changes), `past` (facts that outlast entries), `health` (each member's report).
 
 mod entry;
 mod fault;
 mod group;
+mod health;
 mod members;
 mod packet;
 mod past;
@@ -22,9 +23,8 @@ mod tests;
 
 pub use entry::{Entry, Kind, Position, Saved, Vote, Work};
 pub use fault::{Deposed, Fault, TooOld, Unchanged};
-pub use group::{
-    DEFAULT_SITE, Group, LEASE_MS, Missing, Progress, Replication, Site, Sites, Standby, TICK_MS,
-};
+pub use group::{DEFAULT_SITE, Group, Missing, Progress, Replication, Site, Sites, Standby, TICK_MS};
+pub use health::{Health, Resources};
 pub use members::{MemberId, Members};
 pub use packet::{PROTOCOL, Packet};
 pub use past::Past;

@@ -2,6 +2,7 @@
 
 use crate::entry::{Kind, Position};
 use crate::fault::Fault;
+use crate::health::Health;
 use crate::members::MemberId;
 use bytes::Bytes;
 use raft::eraftpb::{Entry, Message, MessageType};
@@ -57,7 +58,23 @@ pub(crate) struct Content {
     /// neither send nor read it.
     #[serde(skip)]
     pub(crate) room: Option<u64>,
+    /// Stands last, if the text [carries one](Text::carries_report). Releases before 0.6 neither send nor read it.
+    #[serde(skip)]
+    pub(crate) report: Option<Report>,
 }
+
+/// The sender's timeouts and health.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Report {
+    /// The failure timeout that a leader asks of the receiver.
+    pub(crate) timeout_ms: u64,
+    /// Milliseconds from now for which the sender votes for nobody.
+    pub(crate) promised_ms: u64,
+    pub(crate) health: Health,
+}
+
+/// The `room` of a disk that is not full, where a report follows it.
+const UNLIMITED: u64 = u64::MAX;
 
 /// The end of a packet. Older versions pass over what they don't know there, and send less.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
@@ -95,8 +112,15 @@ impl Content {
         }
         match content.text {
             _ if rest.is_empty() => {}
-            Text::Behind { .. } => content.terms = postcard::from_bytes(rest)?,
-            _ => content.room = Some(postcard::from_bytes(rest)?),
+            Text::Behind { .. } => (content.terms, rest) = postcard::take_from_bytes(rest)?,
+            _ => {
+                let room;
+                (room, rest) = postcard::take_from_bytes(rest)?;
+                content.room = Some(room).filter(|room| *room != UNLIMITED);
+            }
+        }
+        if !rest.is_empty() {
+            content.report = Some(postcard::from_bytes(rest)?);
         }
         Ok(content)
     }
@@ -116,10 +140,13 @@ impl Content {
             }
         }
         part = put(&self.facts, part);
-        match (&self.text, self.room) {
-            (Text::Behind { .. }, _) if !self.terms.is_empty() => part = put(&self.terms, part),
-            (Text::Behind { .. }, _) | (_, None) => {}
+        match (&self.text, self.room.or(self.report.map(|_| UNLIMITED))) {
+            (Text::Behind { .. }, _) => part = put(&self.terms, part),
             (_, Some(room)) => part = put(&room, part),
+            (_, None) => {}
+        }
+        if let Some(report) = &self.report {
+            part = put(report, part);
         }
         parts.push(part.into());
         Packet { to: self.to, parts }
@@ -136,7 +163,7 @@ fn put(value: &impl Serialize, part: Vec<u8>) -> Vec<u8> {
 pub(crate) enum Text {
     /// A message of `raft`.
     Message(Box<Sent>),
-    /// The receiver lacks more than the leader has in memory: it is to fetch the state.
+    /// The receiver lacks more than the leader has in its journal: it is to fetch the state.
     Behind {
         /// The leader's term.
         term: u64,
@@ -145,8 +172,19 @@ pub(crate) enum Text {
     },
     /// The receiver is a member no more.
     Removed,
-    /// The sender follows the receiver in this term, and a large packet keeps it from answering.
+    /// The sender follows the receiver in this term, and a large packet or a stalled disk keeps it from answering.
     Receiving(u64),
+}
+
+impl Text {
+    /// Entries and their acknowledgements are too frequent for a report.
+    pub(crate) fn carries_report(&self) -> bool {
+        let Self::Message(sent) = self else { return true };
+        !matches!(
+            KINDS.get(usize::from(sent.kind)),
+            Some(MessageType::MsgAppend | MessageType::MsgAppendResponse)
+        )
+    }
 }
 
 /// The kinds of messages that members send each other; the place in this list is the number in the packet.

@@ -147,7 +147,7 @@ impl World {
         let saved = Saved {
             at,
             members,
-            vote: Vote { term: 1, member: 0 },
+            vote: Vote::none_in(1),
             safe: 1,
             before: at,
             entries: Vec::new(),
@@ -239,6 +239,9 @@ impl World {
                     self.confirmed.insert(operation);
                 }
             }
+        }
+        while let Some(missing) = node.group.take_missing() {
+            node.group.backfill(&missing, Vec::new());
         }
         let may_begin = match self.sabotage {
             Sabotage::Early => node.group.leading(),
@@ -448,7 +451,7 @@ fn a_second_member_has_a_copy_and_the_third_makes_both_vote() {
     let saved = |members: Members, at| Saved {
         at,
         members,
-        vote: Vote { term: 1, member: 0 },
+        vote: Vote::none_in(1),
         safe: at.index,
         before: at,
         entries: Vec::new(),
@@ -505,7 +508,7 @@ fn packets_that_nobody_sent_are_refused() {
     let saved = Saved {
         at: Position { index: 1, term: 1 },
         members: Members::founder("a".into()),
-        vote: Vote { term: 1, member: 0 },
+        vote: Vote::none_in(1),
         safe: 1,
         before: Position { index: 1, term: 1 },
         entries: Vec::new(),
@@ -610,6 +613,19 @@ fn a_leader_with_room_refuses_publishers_when_its_majority_has_none() {
     world.stop(one);
     world.calm(100);
     assert!(world.group(leader).lacks_room());
+}
+
+#[test]
+fn a_full_leader_hands_over_only_to_a_majority_with_room() {
+    let mut world = World::new(1, Sabotage::Nothing);
+    world.calm(200);
+    let [leader, other, _] = world.roles();
+    world.group(leader).set_full(Some(0));
+    for room in [Some(0), None] {
+        world.group(other).set_full(room);
+        world.calm(20);
+        assert_eq!(world.group(leader).successor().is_some(), room.is_none());
+    }
 }
 
 #[test]

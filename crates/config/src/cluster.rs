@@ -19,8 +19,10 @@ pub struct ClusterSettings {
     pub min_voters: u8,
     /// The data centre of this member.
     pub site: Option<String>,
-    /// Bytes of the journal that a member with a `site` keeps for a standby that lags.
+    /// Bytes of the journal that a member keeps for others that lag.
     pub catch_up_size: u64,
+    /// Milliseconds for which the leader may be silent before another member is elected.
+    pub failure_timeout: u64,
     /// Whether confirmations wait for the standby. It belongs to the whole cluster.
     pub replication: ReplicationMode,
     /// The behaviour of synchronous replication without the standby. It belongs to the whole cluster.
@@ -37,6 +39,7 @@ impl Default for ClusterSettings {
             min_voters: 1,
             site: None,
             catch_up_size: 4 << 30,
+            failure_timeout: 1_000,
             replication: ReplicationMode::default(),
             on_standby_loss: StandbyLoss::default(),
         }

@@ -33,5 +33,5 @@ pub use engine::{DurableEngine, DurableError, StopMark};
 pub use open::{Frame, OpenError, Opened, OpenedFollower, Reading, Setup, Use, look, open, read};
 pub use outbox::{Dial, Reply};
 pub use postroad_record::LEVEL;
-pub use reading_back::read_messages;
+pub use reading_back::{read_messages, try_read_messages};
 pub use salvage::{Findings, Salvage};

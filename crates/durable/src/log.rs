@@ -1,21 +1,20 @@
 //! The journal under the engine: frames that wait for room, frames on their way to the disk, and checkpoints.
 
+pub(crate) mod retention;
 mod round;
 mod space;
 
 use crate::engine::DurableError;
 use crate::member::frames::{Followed, GroupFrames};
-use crate::member::stored::Retention;
 use postroad_engine::{Engine, SNAPSHOT_PIECE, SegmentUse, Snapshot, Step, StepBytes};
 use postroad_journal::{
-    AppendError, Appended, Batch, Checkpoint, FreeError, Journal, Label, Location, LogId, Lsn, SegmentInfo,
-    SegmentNumber, Space,
+    AppendError, Appended, Batch, Checkpoint, FreeError, Journal, Label, Location, LogId, Lsn, Space,
 };
 use postroad_record::FramePlace;
+use retention::Retention;
 pub(crate) use space::Members;
 use space::SpaceState;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::sync::{Arc, Weak};
 
 /// The part of a segment from which on a step is not copied into its batch: the engine would stand still for that copy.
 const LARGE_STEP_PART: u64 = 16;
@@ -73,11 +72,8 @@ pub(crate) struct Log {
     needed: BTreeSet<u64>,
     /// Whether the latest checkpoint may hold what is not safe yet.
     safety: Safety,
-    /// While these are in use elsewhere, the state is copied to another member, and nothing is freed.
-    copies: Vec<Weak<()>>,
     /// For a member of a cluster.
     pub(crate) group: GroupFrames,
-    /// For a member of a cluster with a standby site.
     pub(crate) retention: Retention,
 }
 
@@ -150,7 +146,6 @@ impl Log {
             completing: false,
             needed: BTreeSet::new(),
             safety: Safety::Safe,
-            copies: Vec::new(),
             group,
             retention: Retention::default(),
         }
@@ -288,17 +283,9 @@ impl Log {
         self.group.take_written()
     }
 
-    /// Nothing is freed until the last clone of this is dropped.
-    pub(crate) fn hold_segments(&mut self) -> Arc<()> {
-        let hold = Arc::new(());
-        self.copies.push(Arc::downgrade(&hold));
-        hold
-    }
-
-    /// Whether the state is being copied to another member.
-    pub(crate) fn is_copied(&mut self) -> bool {
-        self.copies.retain(|copy| copy.strong_count() > 0);
-        !self.copies.is_empty()
+    /// The journal, to ask.
+    pub(crate) const fn journal(&self) -> &Journal {
+        &self.journal
     }
 
     /// Takes the frames that were appended since the last call, for the disk.
@@ -365,16 +352,7 @@ impl Log {
     fn gain(&self, used: usize) -> u64 {
         let size = self.journal.segment_size();
         let unused = self.journal.segment_count().saturating_sub(used + 1) as u64;
-        unused.saturating_sub(self.checkpoint_segments + self.retained()).saturating_mul(size)
-    }
-
-    /// Segments before the current one that are kept for members that lag. A full disk keeps none.
-    fn retained(&self) -> u64 {
-        if self.retention.most == 0 || self.refuses_publishers() {
-            0
-        } else {
-            self.retention.segments(self.journal_segment())
-        }
+        unused.saturating_sub(self.checkpoint_segments + self.retention.len() as u64).saturating_mul(size)
     }
 
     /// Whether a checkpoint of this engine's state, and the frames behind it, fit on the disk.
@@ -429,29 +407,6 @@ impl Log {
         let freed = self.free_unneeded_before(checkpoint.first.location.segment, needed);
         self.needed = before;
         freed
-    }
-
-    /// Frees the segments before one, but for those that are needed.
-    fn free_unneeded_before(
-        &mut self,
-        segment: SegmentNumber,
-        needed: impl Fn(u64) -> bool,
-    ) -> Result<usize, FreeError> {
-        if self.is_copied() {
-            return Ok(0);
-        }
-        let segment = match self.retained() {
-            0 => segment,
-            retained => segment.min(SegmentNumber(self.journal_segment().saturating_sub(retained))),
-        };
-        let mut freed = 0;
-        for SegmentInfo { number, .. } in self.journal.segments() {
-            if number < segment && !needed(number.0) {
-                self.journal.free(number)?;
-                freed += 1;
-            }
-        }
-        Ok(freed)
     }
 
     /// Frees what a start found that nothing needs any more: it was not freed before the life before ended.

@@ -5,10 +5,10 @@ use crate::engine::DurableEngine;
 use crate::log::{
     KIND_CHECKPOINT, KIND_CHECKPOINT_BEGIN, KIND_ENTRY, KIND_MEMBER, KIND_STEP, KIND_VOTE, Log, place_of,
 };
-use crate::member::frames::{MemberFrame, encoded};
+use crate::member::frames::{MemberFrame, VoteFrame, encoded};
 use crate::member::reading::{Found, Resumed};
 use crate::member::replica::Replica;
-use crate::member::{Follower, Identity, StateError, StateWriter};
+use crate::member::{Follower, Identity, RetentionLimits, StateError, StateWriter};
 use postroad_cluster::{Group, Members, Position, TooOld, Vote};
 use postroad_engine::{BrokenReference, Engine};
 use postroad_journal::{
@@ -156,8 +156,7 @@ pub struct Reading {
     read: u64,
     pub(crate) setup: Setup,
     pub(crate) found: Found,
-    /// Bytes of the journal that are kept for members that lag.
-    retained: u64,
+    retained: RetentionLimits,
     /// Frames of steps and checkpoints.
     frames: u64,
 }
@@ -196,7 +195,15 @@ pub fn open<R>(
 /// As [`open`].
 pub fn read(disk: Arc<dyn Disk>, setup: Setup, see: impl FnMut(Frame<'_>)) -> Result<Reading, OpenError> {
     let Replayed { engine, recovery, read, found, frames } = replay(disk, &setup, see)?;
-    Ok(Reading { engine, journal: recovery.finish()?, read, setup, found, retained: 0, frames })
+    Ok(Reading {
+        engine,
+        journal: recovery.finish()?,
+        read,
+        setup,
+        found,
+        retained: RetentionLimits::default(),
+        frames,
+    })
 }
 
 /// Reads the journal on `disk` as a start does, and changes nothing.
@@ -269,7 +276,7 @@ fn read_member_frame(
     match kind {
         KIND_MEMBER if used == Use::Checkpoint => found.member(decoded(payload)?),
         KIND_MEMBER => {}
-        KIND_VOTE => found.vote(decoded(payload)?),
+        KIND_VOTE => found.vote(decoded::<VoteFrame>(payload)?.vote()),
         KIND_ENTRY => found.entry(decoded(payload)?),
         KIND_STEP => return Ok(found.step(payload, place)),
         _ => return Ok(false),
@@ -296,11 +303,10 @@ impl Reading {
         self.engine.engine()
     }
 
-    /// A member keeps up to so many bytes of its journal for learners that lag, so that they need not fetch the whole state. Its owner
-    /// must then serve [`DurableEngine::take_missing`].
+    /// Lets a member keep part of its journal for members that lag, so that they need no snapshot.
     #[must_use]
-    pub fn retaining(self, bytes: u64) -> Self {
-        Self { retained: bytes, ..self }
+    pub fn retaining(self, retained: RetentionLimits) -> Self {
+        Self { retained, ..self }
     }
 
     /// Sets the compatibility with which a single broker begins.
@@ -344,14 +350,12 @@ impl Reading {
         let Self { engine, journal: opened, read, setup, found, retained, .. } = self;
         let Resumed { frame, saved, steps } = found.finish().ok_or(OpenError::NoMember)?;
         let mut log = Log::new(opened.journal, read, setup.checkpoint_every);
-        log.retention.most = retained.div_ceil(setup.journal.segment_size);
+        log.retention.limits = retained;
         steps.into_iter().for_each(|(step, place)| log.group.came(step, place));
-        log.free_unneeded(engine.engine().live_segments())?;
         let mut group = Group::new(frame.identity.me, now, saved);
         group.set_level(setup.level);
-        if retained > 0 {
-            group.enable_backfill();
-        }
+        log.retention.follow(&group);
+        log.free_unneeded(engine.engine().live_segments())?;
         Ok(OpenedFollower {
             follower: Follower::new(engine, log, Replica::new(group, frame.identity)),
             writer: opened.writer,
@@ -374,7 +378,7 @@ impl Reading {
         let at = Position { index: 1, term: 1 };
         let identity = Identity { me: 1, cluster, settings };
         let members = Members::founder(address);
-        let vote = Vote { term: 1, member: 0 };
+        let vote = Vote::none_in(1);
         StateWriter::with_state(self.journal, vote, self.engine.engine())?
             .finish(&encoded(&MemberFrame {
                 identity,
@@ -383,6 +387,7 @@ impl Reading {
                 members,
                 vote,
                 past: postroad_cluster::Past::default(),
+                promise_ms: 0,
             }))
             .map(drop)
     }

@@ -10,6 +10,12 @@ const AT_ONCE: u64 = 4 << 20;
 /// Reads messages. Each frame's checksum is looked at, so what is damaged is never served; then the reason names the file
 /// and the place in it.
 pub fn read_messages(reader: &Reader, wanted: &[Wanted]) -> Vec<Loaded> {
+    try_read_messages(reader, wanted).0
+}
+
+/// As [`read_messages`], and whether the system has reported an I/O error. Unlike a wrong checksum, that may pass.
+pub fn try_read_messages(reader: &Reader, wanted: &[Wanted]) -> (Vec<Loaded>, bool) {
+    let mut has_io_error = false;
     // A frame may hold thousands of messages, and is read once for all of them.
     let by_frame: Vec<&[Wanted]> = wanted.chunk_by(|one, next| one.place.frame == next.place.frame).collect();
     let (mut loaded, mut rest) = (Vec::with_capacity(wanted.len()), by_frame.as_slice());
@@ -22,6 +28,7 @@ pub fn read_messages(reader: &Reader, wanted: &[Wanted]) -> Vec<Loaded> {
         };
         let locations: Vec<_> = rest.iter().map(|messages| location(&messages[0])).take_while(fits).collect();
         for (messages, frame) in rest.iter().zip(reader.read_all(&locations)) {
+            has_io_error |= matches!(frame, Err(Error::Io { .. }));
             loaded.extend(messages.iter().map(|wanted| Loaded {
                 body: wanted.body,
                 bytes: frame.as_ref().map_err(Error::to_string).and_then(|frame| cut_out(frame, wanted)),
@@ -29,7 +36,7 @@ pub fn read_messages(reader: &Reader, wanted: &[Wanted]) -> Vec<Loaded> {
         }
         rest = &rest[locations.len()..];
     }
-    loaded
+    (loaded, has_io_error)
 }
 
 fn location(wanted: &Wanted) -> Location {

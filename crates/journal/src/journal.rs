@@ -327,12 +327,14 @@ impl Journal {
         table.short || table.tight
     }
 
-    /// Whether the file system has no space for a journal that is half as large again.
+    /// Whether the file system has no space for a journal that is an eighth larger.
     #[must_use]
     pub fn is_nearly_full(&self) -> bool {
         let table = self.segments.table();
         let bytes = table.live.len() as u64 * self.segments.options.segment_size;
-        table.short || table.tight || table.free.is_some_and(|free| free < bytes / 2)
+        table.short
+            || table.tight
+            || table.free.is_some_and(|free| free < bytes / 8 + 2 * self.segment_size())
     }
 
     /// The free bytes of the file system in whole segments, less those that the reserve still lacks. `None` if they are not known.
@@ -342,6 +344,31 @@ impl Journal {
         let lacking = table.reserve.segments.saturating_sub(table.ready.len()) as u64;
         // One segment is left for the headers of frames and files.
         Some((table.free? / size).saturating_sub(lacking + 1) * size)
+    }
+
+    /// The bytes by which the log can grow before it needs the reserve: free space, and spare segments. `None` if that is not known.
+    #[must_use]
+    pub fn headroom(&self) -> Option<u64> {
+        let (table, size) = (self.segments.table(), self.segment_size());
+        let spare = (table.ready.len() + table.freed.len()) as u64;
+        Some(
+            (table.free? + spare * size)
+                .saturating_sub(table.ready_target(&self.segments.options) as u64 * size),
+        )
+    }
+
+    /// The free bytes of the file system, if they are known, and the bytes of all segment files.
+    #[must_use]
+    pub fn usage(&self) -> (Option<u64>, u64) {
+        let table = self.segments.table();
+        let files = table.live.values().chain(&table.freed).map(|segment| &segment.file).chain(&table.ready);
+        (table.free, files.map(|file| file.size).sum())
+    }
+
+    /// The number of the oldest read that has not returned. If it stays the same for long, the disk hangs.
+    #[must_use]
+    pub fn oldest_read(&self) -> Option<u64> {
+        self.segments.reads().open.first().copied()
     }
 
     /// Measures the free space now. The keeper does so only when it has work.

@@ -12,6 +12,7 @@
 //! - [`Recovery`] is how a journal is opened: it streams the frames that survived, then yields the parts above.
 //! - [`verify()`] checks a journal that nobody has open.
 //! - [`Remains`] reads what is left of a damaged one.
+//! - [`erase()`] deletes one, and leaves a note in its place.
 //!
 //! **What it knows:** bytes, frames, segments, what is synced, and files behind the [`Disk`] trait ([`FileDisk`] for
 //! real ones, [`MemDisk`] for tests and simulation).
@@ -43,6 +44,7 @@
 mod batch_writer;
 mod control;
 mod disk;
+mod erase;
 mod error;
 mod folder;
 mod frame;
@@ -64,13 +66,14 @@ mod writer;
 
 pub use batch_writer::BatchWriter;
 pub use disk::{Disk, DiskFile, FileDisk, FileLock, Identity, MemDisk, MemFault};
+pub use erase::{erase, erasure_note, forget_erasure, journal_bytes};
 pub use error::{AppendError, Damage, Error, Flaw, FreeError, Operation};
 pub use ids::{Appended, Checkpoint, JournalId, Label, Location, LogId, Lsn, SegmentNumber};
 pub use journal::{Batch, Journal, Space};
 pub use keeper::{Keeper, Work};
 pub use options::Options;
 pub use pin::{Pin, Pinned};
-pub use read::{Read, Reader};
+pub use read::{Read, ReadInProgress, Reader};
 pub use recovery::{Cut, Frame, Opened, Recovered, Recovery, Stop};
 pub use remains::{Begin, Gap, Remains, Remnant, Remnants, Salvaged};
 pub use segments::{Reserve, SegmentInfo};

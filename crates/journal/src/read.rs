@@ -39,6 +39,29 @@ impl Read {
     }
 }
 
+/// Counts as a read that has not returned, until it is dropped: see [`Journal::oldest_read`](crate::Journal::oldest_read).
+#[derive(Debug)]
+pub struct ReadInProgress {
+    segments: Arc<Segments>,
+    number: u64,
+}
+
+impl ReadInProgress {
+    pub(crate) fn start(segments: &Arc<Segments>) -> Self {
+        let mut reads = segments.reads();
+        let number = reads.started;
+        reads.started += 1;
+        reads.open.push(number);
+        Self { segments: Arc::clone(segments), number }
+    }
+}
+
+impl Drop for ReadInProgress {
+    fn drop(&mut self) {
+        self.segments.reads().open.retain(|number| *number != self.number);
+    }
+}
+
 impl Reader {
     pub(crate) fn new(segments: Arc<Segments>) -> Self {
         Self { segments }
@@ -46,6 +69,19 @@ impl Reader {
 
     pub(crate) const fn segments(&self) -> &Arc<Segments> {
         &self.segments
+    }
+
+    /// Makes several attempts count as one read.
+    #[must_use]
+    pub fn start_read(&self) -> ReadInProgress {
+        ReadInProgress::start(&self.segments)
+    }
+
+    /// Whether the first bytes of any segment can be read. If not, the whole disk is failing, and not one place on it.
+    #[must_use]
+    pub fn is_disk_readable(&self) -> bool {
+        let segments: Vec<_> = self.segments.table().live.values().cloned().collect();
+        segments.iter().any(|segment| self.read_bytes(segment, 0, FRAME_HEADER).is_ok())
     }
 
     /// Reads the frame at a place, which must have been written (not only appended) before.
@@ -96,6 +132,7 @@ impl Reader {
     /// Reads up to `length` bytes; fewer only where the file ends.
     fn read_bytes(&self, segment: &Segment, offset: u32, length: usize) -> Result<Bytes, Error> {
         let mut bytes = BytesMut::zeroed(length);
+        let _reading = self.start_read();
         let read = segment.file.file.read_at(u64::from(offset), &mut bytes);
         let place = || self.segments.disk.location(&segment.file.name);
         bytes.truncate(read.map_err(|source| io_error(&place(), Operation::Read, source))?);

@@ -68,6 +68,14 @@ pub(crate) struct Segments {
     /// Held while the control file is written, and while its identity is read for a clean stop.
     control: Mutex<()>,
     lock: FolderLock,
+    reads: Mutex<Reads>,
+}
+
+/// The numbers of the reads that have not returned, in the order of their starts.
+#[derive(Debug, Default)]
+pub(crate) struct Reads {
+    pub(crate) open: Vec<u64>,
+    pub(crate) started: u64,
 }
 
 /// The table of segments: those of the log, those ready for it, and what the keeper has to do.
@@ -196,11 +204,16 @@ impl Segments {
             changed: Condvar::new(),
             control: Mutex::new(()),
             lock,
+            reads: Mutex::default(),
         }
     }
 
     pub(crate) fn table(&self) -> MutexGuard<'_, Table> {
         self.table.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn reads(&self) -> MutexGuard<'_, Reads> {
+        self.reads.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Keeps the control file as it is.

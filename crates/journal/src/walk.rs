@@ -6,7 +6,7 @@ use crate::control::io_error;
 use crate::error::{Error, Operation};
 use crate::frame::FIRST_RESERVED_KIND;
 use crate::ids::{Lsn, SegmentNumber};
-use crate::read::Reader;
+use crate::read::{ReadInProgress, Reader};
 use crate::recovery::Frame;
 use crate::scan::{Found, SegmentReader};
 use crate::segment::HEADER_BLOCK;
@@ -60,6 +60,7 @@ impl Walk {
     /// # Errors
     /// [`Error::Io`] if a file can't be read.
     pub fn next_frame(&mut self) -> Result<Option<Frame<'_>>, Error> {
+        let _reading = ReadInProgress::start(&self.segments);
         loop {
             let found = self.reader.next(self.next).map_err(|source| {
                 io_error(

@@ -205,6 +205,14 @@ fn serve_configured(mut config: Config, options: &ServeOptions) -> Result<(), Se
     // Before anything is served: a signal that comes right after the start must not end the process unheard.
     let mut signals = runtime.block_on(async { Signals::listen() }).map_err(ServeError::Signal)?;
     let clock = Clock::new();
+    if let Some(transfer) =
+        crate::startup::starting::answer_during(&config, || cluster::fetch::interrupted(&config))?
+    {
+        let sockets = bind_all(&config)?;
+        tell_ready();
+        let fetching = signals.unless_stopped(cluster::fetch::replace(&config, &sockets, transfer));
+        let Some(()) = runtime.block_on(fetching).transpose()? else { return Ok(()) };
+    }
     let mut reading = crate::startup::starting::answer_during(&config, || {
         Storage::read(&config.data_dir, setup(&config, clock))
     })?;
@@ -224,13 +232,8 @@ fn serve_configured(mut config: Config, options: &ServeOptions) -> Result<(), Se
     } else if wants_to_join {
         drop(reading);
         let sockets = bind_all(&config)?;
-        let entered = runtime.block_on(async {
-            tokio::select! {
-                entered = cluster::join(&config, &sockets, places) => entered.map(Some),
-                () = signals.stop() => Ok(None),
-            }
-        });
-        match entered? {
+        let joining = signals.unless_stopped(cluster::join(&config, &sockets, places));
+        match runtime.block_on(joining).transpose()? {
             None => return Ok(()),
             Some(cluster::Entered::Joined) => bound = Some(sockets),
             Some(cluster::Entered::Founds) => drop(sockets),
@@ -464,6 +467,14 @@ impl Signals {
             interrupt: signal(SignalKind::interrupt())?,
             hangup: signal(SignalKind::hangup())?,
         })
+    }
+
+    /// The result of `work`; `None` if a signal to stop comes first.
+    async fn unless_stopped<T>(&mut self, work: impl Future<Output = T>) -> Option<T> {
+        tokio::select! {
+            done = work => Some(done),
+            () = self.stop() => None,
+        }
     }
 
     /// Waits for a signal to stop.

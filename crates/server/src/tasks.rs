@@ -47,3 +47,12 @@ mod tests {
         LocalSet::new().run_until(async { spawn_local(task).await }).await.unwrap();
     }
 }
+
+/// Does work that may block for ever, such as on a hung disk. Neither the caller nor the end of the process waits for it.
+pub(crate) fn detach(name: &str, work: impl FnOnce() + Send + 'static) {
+    if let Err(error) =
+        std::thread::Builder::new().name(format!("postroad-{name}")).stack_size(8 << 20).spawn(work)
+    {
+        tracing::error!(%error, name, "failed to start a thread");
+    }
+}

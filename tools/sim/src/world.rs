@@ -59,8 +59,10 @@ pub struct Tally {
     pub checkpoints: u64,
     /// Starts on another folder: a copy, or the one that a copy was used in place of.
     pub restores: u64,
-    /// Batches of entries that a standby got from its leader's disk.
+    /// Batches of entries that a member got from its leader's disk.
     pub backfills: u64,
+    /// Snapshots that members have fetched.
+    pub snapshots: u64,
     /// Messages that replaced sites have listed.
     pub listed: u64,
 }

@@ -131,6 +131,7 @@ fn add_long(stages: &mut Stages) {
     for (name, test) in [
         ("large network", "long_large_network.py"),
         ("standby soak", "long_standby.py"),
+        ("maintenance", "long_maintenance.py"),
         ("device memory", "test_devices.py::test_a_silent_device_takes_little_memory"),
     ] {
         stages.add(name, move |workspace, report| interop::optimised(workspace, test, report));

@@ -7,8 +7,6 @@ use std::collections::BTreeMap;
 
 /// A member is up to date when it lacks no more entries than this.
 const NEARLY: u64 = 64;
-/// Milliseconds for which a member must have answered without a gap before it is handed the lead for its priority.
-const STEADY_MS: u64 = 3_000;
 
 /// Another member, as the leader sees it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -133,7 +131,16 @@ impl Group {
         let voters =
             self.followers().into_iter().filter(|(id, at)| at.reached && self.members.voters.contains(id));
         let wanted = voters.filter(|(id, _)| to.is_none_or(|to| to == *id));
-        let best = wanted.max_by_key(|(id, at)| (!at.differs, self.is_up_to_date(*id), at.priority, at.has));
+        let best = wanted.max_by_key(|(id, at)| {
+            (
+                !at.differs,
+                self.is_up_to_date(*id),
+                at.priority.is_some(),
+                self.is_fit(*id),
+                at.priority,
+                at.has,
+            )
+        });
         let (to, _) = best.ok_or(Unchanged::NoCandidate)?;
         self.resigned = true;
         self.node.transfer_leader(to);
@@ -144,30 +151,6 @@ impl Group {
     #[must_use]
     pub const fn has_handed_over(&self) -> bool {
         self.handed_over
-    }
-
-    /// A voter that should lead instead of this member: it has a higher priority, this disk is full or slow, or the sites switch.
-    #[must_use]
-    pub fn successor(&self) -> Option<MemberId> {
-        // Also after a switch: an outgoing voter can be elected with the entry that ends it, and `raft` lets it lead on.
-        if !self.members.voters.contains(&self.me) {
-            return self.incoming_leader();
-        }
-        if self.members.is_switching() {
-            return None;
-        }
-        // A slow disk holds up this member's vote, too: the others must do without it.
-        let others = self.members.voters.iter().filter(|id| **id != self.me && self.is_reached(**id));
-        let is_needed = 2 * others.count() <= self.members.voters.len();
-        let own = self.priority().filter(|_| is_needed || !self.is_slow());
-        let better = self.answers.iter().filter(|(id, answer)| {
-            answer.priority > own
-                && !answer.facts.differs
-                && self.now >= answer.since + STEADY_MS
-                && self.members.voters.contains(id)
-                && self.is_up_to_date(**id)
-        });
-        better.max_by_key(|(_, answer)| answer.priority).map(|(id, _)| *id)
     }
 
     /// Whether the cluster depends on a member whose disk is full: for a majority, or as the last one of the standby site. That
@@ -197,7 +180,7 @@ impl Group {
         members.filter_map(|id| self.answers.get(id)?.room).min()
     }
 
-    fn has_full_disk(&self, member: MemberId) -> bool {
+    pub(super) fn has_full_disk(&self, member: MemberId) -> bool {
         self.answers.get(&member).is_some_and(|answer| answer.priority.is_none())
     }
 
@@ -206,9 +189,15 @@ impl Group {
             || self.answers.get(&member).is_some_and(|answer| self.now < answer.came + PROMISE_MS)
     }
 
-    pub(super) fn is_up_to_date(&self, member: MemberId) -> bool {
+    /// Whether another member responds to this leader, and has nearly all that is safe.
+    #[must_use]
+    pub fn is_up_to_date(&self, member: MemberId) -> bool {
         let has = self.matched(member);
-        self.is_reached(member) && has > 0 && (has + NEARLY >= self.safe() || has >= self.safe_lately.0[0])
+        let keeps_up = self.health_of(member).is_none_or(|health| health.lag_ms.is_none());
+        self.is_reached(member)
+            && (keeps_up || has >= self.safe())
+            && has > 0
+            && (has + NEARLY >= self.safe() || has >= self.safe_lately.0[0])
     }
 
     /// The progress of each other member, if this one leads.

@@ -4,6 +4,8 @@ use super::Group;
 
 /// Milliseconds without a new entry after which the cluster counts as idle.
 const IDLE_MS: u64 = 100;
+/// Milliseconds between the empty entries that measure a slow disk.
+const PROBE_MS: u64 = 1_000;
 
 /// What a leader's disks have been told.
 #[derive(Clone, Copy, Debug, Default)]
@@ -25,7 +27,8 @@ impl Group {
         }
         let Told { last: (_, since), news, said } = self.told;
         let is_idle = self.now >= since + IDLE_MS && self.applied().index == last;
-        let is_due = said.0 < news || (said.1 < news && news <= everywhere);
+        let is_probe_due = self.now >= since + PROBE_MS && self.has_slow_member();
+        let is_due = is_probe_due || said.0 < news || (said.1 < news && news <= everywhere);
         // An entry that ends a joint change is proposed by `raft`, and a hand-over waits for the end of the log.
         if is_idle
             && is_due

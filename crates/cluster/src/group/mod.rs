@@ -5,67 +5,42 @@ mod changes;
 mod forks;
 mod idle;
 mod probes;
+mod reports;
 mod sites;
+mod timing;
 
 pub use backfill::Missing;
 pub use changes::Progress;
 pub use sites::{DEFAULT_SITE, Replication, Site, Sites, Standby};
+pub use timing::TICK_MS;
 
 use crate::entry::{Entry, Kind, Position, Saved, Vote, Work};
 use crate::fault::{Deposed, Fault};
+use crate::health::STALL_MS;
 use crate::members::{Change, MemberId, Members};
-use crate::packet::{Content, Facts, Packet, Sent, Text};
+use crate::packet::{Content, Facts, Packet, Report, Sent, Text};
 use crate::past::Past;
 use crate::tail::Tail;
 use bytes::Bytes;
 use raft::eraftpb::{Entry as RaftEntry, HardState, Message, MessageType};
 use raft::{Config, RawNode, StateRole};
 use std::collections::{BTreeMap, VecDeque};
+use timing::{ELECTION, NEVER, PROMISE_MS, Timing};
 
-/// Milliseconds between two calls of [`Group::tick`].
-pub const TICK_MS: u64 = 33;
-/// Ticks without a leader after which another one can be elected: nobody votes before.
-const ELECTION: usize = 30;
 /// Ticks between two signs of life of a leader.
 const HEARTBEAT: usize = 3;
-/// Ticks that lie between the elections that two members begin, so that they do not split the votes.
-const APART: usize = 4;
-/// Members that begin their elections at different times.
-const RANKS: usize = 9;
-/// Milliseconds for which a member votes for nobody after a packet of its leader, or its start.
-const PROMISE_MS: u64 = ELECTION as u64 * TICK_MS;
-/// A follower whose disk takes longer than this many milliseconds falls silent, so that it is sent no more. A leader hands over.
-const SLOW_DISK_MS: u64 = 5_000;
-/// Milliseconds that a member has to store the state that it fetched, and to start.
-const CATCH_UP_MS: u64 = 60_000;
-/// It has so many times as long as the fetching took besides, because it reads all of it back.
-const READING_BACK: u64 = 4;
 /// Milliseconds for which a member may lag, and still count as up to date; up to twice as many, by chance.
 const LAG_MS: u64 = 250;
-/// Milliseconds for which nobody else can lead, after a leader has sent what a majority answered. Less than [`ELECTION`].
-pub const LEASE_MS: u64 = 900;
 /// Bytes of entries in one message, unless one entry has more.
 const MESSAGE: u64 = 1 << 20;
 /// Messages on their way to a member.
 const IN_FLIGHT: usize = 256;
-/// Bytes of entries that are kept for members that are behind.
+/// Bytes of entries that are kept in memory for members that are behind.
 const KEPT: usize = 64 << 20;
-/// The same at least while a member fetches the state, so that it can go on behind it.
-const KEPT_FOR_STATE: usize = 512 << 20;
 /// Bytes of entries that are written again behind a checkpoint, for members that lack only these.
 const KEPT_BEHIND_STATE: usize = 1 << 20;
 /// The mark that `raft` writes into the votes that it asks for after a leader has handed over.
 const HANDED_OVER: &[u8] = b"CampaignTransfer";
-
-/// A copy of the state that is being fetched, or was.
-#[derive(Clone, Copy, Debug)]
-struct Serving {
-    since: u64,
-    /// The member may still need the entries behind it up to this time.
-    until: u64,
-    /// Bytes of them that are kept.
-    most: usize,
-}
 
 /// The answers of another member to this leader. Times are by the leader's clock.
 #[derive(Clone, Copy, Debug, Default)]
@@ -90,6 +65,8 @@ struct Held {
     /// Bytes of its entries.
     bytes: usize,
     has_vote: bool,
+    /// It writes entries, a vote or a promise.
+    writes: bool,
     messages: Vec<Message>,
 }
 
@@ -101,8 +78,11 @@ pub struct Group {
     vote: Vote,
     /// The time of the latest call, in milliseconds.
     now: u64,
-    /// Until then a leader may rely on it that this member votes for nobody.
-    promised_until: u64,
+    timing: Timing,
+    /// The latest piece of work that writes [`Self::vote`].
+    vote_work: u64,
+    vitals: reports::Vitals,
+    peers: BTreeMap<MemberId, reports::Peer>,
     /// When this member last did not lead.
     elected: u64,
     priority: u8,
@@ -118,9 +98,13 @@ pub struct Group {
     /// Bytes of their entries.
     unwritten: usize,
     packets: Vec<Packet>,
-    /// Entries are kept for a member that fetches the state.
-    serving: Option<Serving>,
-    /// The latest term in which each member was told to fetch it.
+    /// Bytes of entries that are kept in memory.
+    cache: usize,
+    /// The latest snapshot transfer, while its receiver may need the entries behind it.
+    transfer: Option<backfill::Transfer>,
+    /// A safe entry that the leader can't send this member.
+    unobtainable: Option<u64>,
+    /// The latest term in which each member was told to fetch the state.
     told_to_fetch: BTreeMap<MemberId, u64>,
     /// The highest safe entry at each of the last two looks, and the time of the last look.
     safe_lately: ([u64; 2], u64),
@@ -144,7 +128,6 @@ pub struct Group {
     complete_at: Option<u64>,
     /// The leader's packet with the shortest delay: its term, when it was sent by the leader's clock, and when it came.
     fastest: Option<(u64, u64, u64)>,
-    backfills_enabled: bool,
     backfills: BTreeMap<MemberId, backfill::Backfill>,
 }
 
@@ -154,44 +137,51 @@ impl std::fmt::Debug for Group {
     }
 }
 
+/// Starts `raft` on what was saved. It takes the entries.
+fn raft_node(me: MemberId, saved: &mut Saved) -> RawNode<Tail> {
+    let last = saved.entries.last().map_or(saved.at.index, |entry| entry.at.index);
+    let commit = saved.safe.clamp(saved.at.index, last);
+    let hard = HardState { term: saved.vote.term, vote: saved.vote.member, commit, ..HardState::default() };
+    let raft_entry =
+        |entry: Entry| entry.kind.entry(entry.at.index, entry.at.term, entry.data, entry.context);
+    let entries: Vec<RaftEntry> = saved.entries.drain(..).map(raft_entry).collect();
+    let tail = Tail::new((hard, saved.members.conf_state()), saved.before, &entries);
+    let config = Config {
+        id: me,
+        applied: saved.at.index,
+        election_tick: ELECTION,
+        heartbeat_tick: HEARTBEAT,
+        min_election_tick: ELECTION,
+        max_election_tick: NEVER + 1,
+        check_quorum: true,
+        pre_vote: true,
+        max_size_per_msg: MESSAGE,
+        max_inflight_msgs: IN_FLIGHT,
+        // Followers learn what is safe with the next entry or sign of life. That halves the packets.
+        skip_bcast_commit: true,
+        ..Config::default()
+    };
+    let logger = slog::Logger::root(slog::Discard, slog::o!());
+    RawNode::new(&config, tail, &logger).expect("what was saved agrees with itself")
+}
+
 impl Group {
     /// A member that goes on where its disk says. `now` is in milliseconds, by a clock that never goes back.
     ///
     /// # Panics
     /// If what was saved contradicts itself, which no journal that passed its checks does.
     #[must_use]
-    pub fn new(me: MemberId, now: u64, saved: Saved) -> Self {
-        let last = saved.entries.last().map_or(saved.at.index, |entry| entry.at.index);
-        let commit = saved.safe.clamp(saved.at.index, last);
-        let hard =
-            HardState { term: saved.vote.term, vote: saved.vote.member, commit, ..HardState::default() };
-        let raft_entry =
-            |entry: Entry| entry.kind.entry(entry.at.index, entry.at.term, entry.data, entry.context);
-        let entries: Vec<RaftEntry> = saved.entries.into_iter().map(raft_entry).collect();
-        let tail = Tail::new((hard, saved.members.conf_state()), saved.before, &entries);
-        let config = Config {
-            id: me,
-            applied: saved.at.index,
-            election_tick: ELECTION,
-            heartbeat_tick: HEARTBEAT,
-            min_election_tick: ELECTION,
-            max_election_tick: ELECTION + RANKS * APART,
-            check_quorum: true,
-            pre_vote: true,
-            max_size_per_msg: MESSAGE,
-            max_inflight_msgs: IN_FLIGHT,
-            // Followers learn what is safe with the next entry or sign of life. That halves the packets.
-            skip_bcast_commit: true,
-            ..Config::default()
-        };
-        let logger = slog::Logger::root(slog::Discard, slog::o!());
-        let node = RawNode::new(&config, tail, &logger).expect("what was saved agrees with itself");
+    pub fn new(me: MemberId, now: u64, mut saved: Saved) -> Self {
+        let node = raft_node(me, &mut saved);
         let mut group = Self {
             node,
             me,
             vote: saved.vote,
             now,
-            promised_until: now + PROMISE_MS,
+            timing: Timing::at_start(now, saved.vote),
+            vote_work: 0,
+            vitals: reports::Vitals::at_start(now),
+            peers: BTreeMap::new(),
             elected: now,
             priority: 0,
             room: None,
@@ -205,7 +195,9 @@ impl Group {
             held: VecDeque::new(),
             unwritten: 0,
             packets: Vec::new(),
-            serving: None,
+            cache: KEPT,
+            transfer: None,
+            unobtainable: None,
             told_to_fetch: BTreeMap::new(),
             safe_lately: ([u64::MAX; 2], 0),
             handed_over: false,
@@ -217,7 +209,6 @@ impl Group {
             has_switched: false,
             complete_at: None,
             fastest: None,
-            backfills_enabled: false,
             backfills: BTreeMap::new(),
             members: saved.members,
         };
@@ -242,9 +233,7 @@ impl Group {
     /// To be called every [`TICK_MS`], never more often than that in all.
     pub fn tick(&mut self, now: u64) {
         self.now = now;
-        // Voters take turns by their numbers: nothing is left to the chance that `raft` draws.
-        let rank = self.members.rank(self.me) % RANKS;
-        self.node.raft.set_randomized_election_timeout(ELECTION + rank * APART);
+        self.set_timers();
         self.node.tick();
         self.note_role();
         if let ([_, latest], looked) = self.safe_lately
@@ -257,6 +246,7 @@ impl Group {
         self.trim();
         self.tell_disks();
         self.measure_lag();
+        self.measure_health();
     }
 
     /// Forgets the entries that nobody will ask for, and those beyond the limit. While all members keep up, the same few
@@ -267,9 +257,7 @@ impl Group {
             let matched = self.node.raft.prs().iter().map(|(_, progress)| progress.matched);
             self.past.everywhere = matched.fold(applied, u64::min).max(self.past.everywhere);
         }
-        self.serving.take_if(|serving| serving.until <= self.now);
-        let most = self.serving.map_or(KEPT, |serving| serving.most);
-        self.node.mut_store().trim(applied, most);
+        self.node.mut_store().trim(applied, self.cache);
         self.node.mut_store().trim(applied.min(self.past.everywhere), KEPT_BEHIND_STATE);
     }
 
@@ -279,8 +267,9 @@ impl Group {
     /// [`Fault`]: of the sender, whose connection is to be closed, or of this member, which can't go on.
     pub fn receive(&mut self, now: u64, from: MemberId, bytes: &Bytes) -> Result<(), Fault> {
         self.now = now;
-        let Content { to, sent, heard, end, safe, priority, text, facts, terms, room } =
-            Content::read(from, bytes)?;
+        let content = Content::read(from, bytes)?;
+        self.note_packet(from, &content);
+        let Content { to, sent, heard, end, safe, priority, text, facts, terms, room, report } = content;
         let answer = Answer { heard, came: now, since: now, safe, priority, facts, room };
         let message = match text {
             _ if self.members.has_left(self.me) => return Err(Fault::Removed),
@@ -296,13 +285,14 @@ impl Group {
             }
             Text::Behind { term, kept } if term == self.term() && self.safe() < kept => {
                 self.agrees(from, terms, safe)?;
+                self.unobtainable = Some(kept);
                 return Err(Fault::Behind);
             }
             // The state of an earlier leader may lack entries that this member has confirmed since.
             Text::Behind { .. } => return Ok(()),
             Text::Receiving(term) => {
                 if self.leading() == Some(term) {
-                    self.note_answer(from, answer);
+                    self.note_answer(from, answer, report.as_ref());
                 }
                 return Ok(());
             }
@@ -312,7 +302,7 @@ impl Group {
         // A leader that hands over holds nobody to the promise.
         let asks = matches!(kind, MessageType::MsgRequestVote | MessageType::MsgRequestPreVote)
             && message.context != HANDED_OVER;
-        if asks && now < self.promised_until {
+        if asks && self.timing.promised_ms(now) > 0 {
             return Ok(());
         }
         if kind == MessageType::MsgHeartbeat && message.commit > last {
@@ -332,45 +322,61 @@ impl Group {
                     "an acknowledgement for entries that were never sent".to_owned(),
                 ));
             }
-            self.note_answer(from, answer);
+            self.note_answer(from, answer, report.as_ref());
             self.find_place(from, end, safe);
             if kind == MessageType::MsgHeartbeatResponse {
                 self.probe_behind(from, end);
             }
         }
-        if kind == MessageType::MsgHeartbeat
-            && self.is_slow()
-            && self.leader() == Some(from)
-            && term == self.term()
-        {
-            // The answers would pile up behind the disk.
-            self.node.raft.election_elapsed = 0;
-        } else {
-            // `raft` refuses messages that are out of date.
-            let _ = self.node.step(message);
-        }
-        self.note_role();
+        self.step(message, report.as_ref());
         if matches!(kind, MessageType::MsgHeartbeat | MessageType::MsgAppend) && term == self.term() {
             self.note_leader(from, sent, safe, facts);
         }
         Ok(())
     }
 
+    fn step(&mut self, message: Message, report: Option<&Report>) {
+        let (from, term) = (message.from, message.term);
+        let is_heartbeat = message.get_msg_type() == MessageType::MsgHeartbeat && term >= self.term();
+        if is_heartbeat {
+            self.timing.note_request(report);
+        }
+        if is_heartbeat && self.is_write_stalled() && self.leader() == Some(from) && term == self.term() {
+            // The answers would pile up behind the disk.
+            self.node.raft.election_elapsed = 0;
+            // A leader that reads no reports would take this member for healthy.
+            if report.is_some() {
+                self.write(from, Text::Receiving(term));
+            }
+        } else {
+            // `raft` refuses messages that are out of date.
+            let _ = self.node.step(message);
+        }
+        self.note_role();
+    }
+
     /// A packet has come from the leader of this term.
     fn note_leader(&mut self, leader: MemberId, sent: u64, safe: u64, facts: Facts) {
         let term = self.term();
-        self.promised_until = self.now + PROMISE_MS;
+        self.timing.renew_promise(self.now);
         self.past.everywhere = facts.everywhere.max(self.past.everywhere);
         let latest = self.leaders.entry(leader).or_default();
         *latest = (if latest.1 == term { sent.max(latest.0) } else { sent }, term);
         let due = self.undelayed_arrival(sent);
+        self.note_committed(safe, due);
         if self.safe() >= safe {
             self.complete_at = Some(due);
         }
     }
 
     /// A member has answered this leader, so it counts for the majority without which a leader resigns.
-    fn note_answer(&mut self, from: MemberId, answer: Answer) {
+    fn note_answer(&mut self, from: MemberId, answer: Answer, report: Option<&Report>) {
+        let peer = self.peers.entry(from).or_default();
+        peer.contact.note(self.now, answer.heard, report);
+        if report.is_some_and(|it| it.health.is_stalled()) || peer.health.is_some_and(|it| it.lacks_space) {
+            // It keeps its promise, but stores nothing.
+            return;
+        }
         let before = self.answers.get(&from).filter(|before| self.now < before.came + PROMISE_MS);
         let (since, known) = before.map_or((answer.since, None), |before| (before.since, before.heard));
         self.answers.insert(from, Answer { heard: answer.heard.max(known), since, ..answer });
@@ -394,50 +400,14 @@ impl Group {
         if !self.is_leader() {
             self.answers.clear();
             self.backfills.clear();
+            self.peers.values_mut().for_each(|peer| peer.contact = timing::Contact::default());
             self.elected = self.now;
         }
     }
 
-    /// A follower that lacks more than is kept here can't be sent it. It goes on behind the state that it has fetched, or is told
-    /// to fetch it.
-    fn find_place(&mut self, member: MemberId, end: Position, safe: u64) {
-        let (kept, last) = (self.node.store().at().index, self.last());
-        // Its last entries may be those of a leader that was deposed.
-        let agrees = self.node.raft.raft_log.match_term(end.index, end.term)
-            || (end.index < kept && self.past.term_of(end.index) == Some(end.term));
-        let common = if agrees { end.index } else { safe };
-        let Some(progress) = self.node.raft.mut_prs().get_mut(member) else { return };
-        if progress.next_idx > kept {
-            return;
-        }
-        if (kept..=last).contains(&common) {
-            progress.become_probe();
-            progress.next_idx = common + 1;
-            self.backfills.remove(&member);
-        } else if !self.plan_backfill(member, common) {
-            self.tell_to_fetch(member);
-        }
-    }
-
-    fn tell_to_fetch(&mut self, member: MemberId) {
-        self.told_to_fetch.insert(member, self.term());
-        self.write(member, Text::Behind { term: self.term(), kept: self.node.store().at().index });
-    }
-
-    /// Whether a member may have the state as of [`Self::applied`], although this one has not begun to lead. It begins only when a majority has
-    /// an entry of its term, and for that it may need a member which lacks more than is kept. Such a member loses nothing by this state: its
-    /// log agrees with this one only up to an earlier entry.
-    #[must_use]
-    pub fn owes_state(&self, member: MemberId) -> bool {
-        self.told_to_fetch.get(&member) == Some(&self.term())
-    }
-
-    /// A member is fetching the state: more entries are kept for a while, so that it can go on behind it. They may take `memory` bytes.
-    pub fn keep_for_copy(&mut self, memory: u64) {
-        let since = self.serving.map_or(self.now, |serving| serving.since);
-        let until = self.now + CATCH_UP_MS + READING_BACK * (self.now - since);
-        let most = usize::try_from(memory).unwrap_or(usize::MAX).max(KEPT_FOR_STATE);
-        self.serving = Some(Serving { since, until, most });
+    /// Sets the bytes of entries that stay in memory for members that lag. A simulator lowers it.
+    pub const fn set_cache(&mut self, bytes: usize) {
+        self.cache = bytes;
     }
 
     /// Sets this member's priority: see [`Self::successor`].
@@ -472,10 +442,10 @@ impl Group {
         if self.room.is_none() { Some(self.priority) } else { None }
     }
 
-    /// Whether this member's disk has kept it waiting for seconds.
+    /// Whether a write has kept this member waiting for seconds.
     #[must_use]
-    pub fn is_slow(&self) -> bool {
-        self.held.front().is_some_and(|oldest| self.now >= oldest.since + SLOW_DISK_MS)
+    pub fn is_write_stalled(&self) -> bool {
+        self.held.front().is_some_and(|oldest| self.now >= oldest.since + STALL_MS)
     }
 
     /// Whether this member's disk lags so far that nothing more should be confirmed, though a majority has it. Entries stay in
@@ -507,6 +477,14 @@ impl Group {
     /// Everything that this [`Work`] had to write is on disk.
     pub fn written(&mut self, number: u64) {
         self.node.on_persist_ready(number);
+        if number >= self.vote_work {
+            self.timing.note_durable(self.vote);
+        }
+        if let Some(oldest) =
+            self.held.iter().take_while(|held| held.number <= number).find(|held| held.writes)
+        {
+            self.vitals.sync_ms = self.now.saturating_sub(oldest.since);
+        }
         while let Some(Held { bytes, messages, .. }) = self.held.pop_front_if(|held| held.number <= number) {
             self.unwritten -= bytes;
             self.send_all(messages);
@@ -523,23 +501,29 @@ impl Group {
         let mut ready = self.node.ready();
         self.send_all(ready.take_messages());
         self.node.mut_store().append(ready.entries());
-        let vote = ready.hs().map(|hard| Vote { term: hard.term, member: hard.vote });
-        let vote = vote.filter(|vote| *vote != self.vote);
-        self.vote = vote.unwrap_or(self.vote);
-        let number = ready.number();
+        let (number, before) = (ready.number(), self.vote);
+        let (term, member) = ready.hs().map_or((before.term, before.member), |hard| (hard.term, hard.vote));
+        self.vote =
+            Vote { term, member, promise_ms: self.timing.promise_to_record(self.now, before.promise_ms) };
+        let has_vote = (term, member) != (before.term, before.member);
+        let vote = Some(self.vote).filter(|vote| *vote != before);
+        if vote.is_some() {
+            self.vote_work = number;
+        }
+        let writes = vote.is_some() || !ready.entries().is_empty();
         let entries = ready.entries().iter().map(Entry::from).collect();
         let bytes = ready.entries().iter().map(|entry| entry.data.len()).sum();
         self.unwritten += bytes;
         let safe = ready.take_committed_entries();
         let mut messages = ready.take_persisted_messages();
-        let is_fresh = |held: &Held| !held.has_vote && self.now < held.since + SLOW_DISK_MS;
-        if vote.is_none() && self.held.iter().all(is_fresh) {
+        let is_fresh = |held: &Held| !held.has_vote && self.now < held.since + STALL_MS;
+        if !has_vote && self.held.iter().all(is_fresh) {
             // These say nothing of entries. So a slow sync, or a large checkpoint, costs the leader no lease.
             let is_sign_of_life =
                 |message: &mut Message| message.get_msg_type() == MessageType::MsgHeartbeatResponse;
             self.send_all(messages.extract_if(.., is_sign_of_life).collect());
         }
-        self.held.push_back(Held { number, since: self.now, bytes, has_vote: vote.is_some(), messages });
+        self.held.push_back(Held { number, since: self.now, bytes, has_vote, writes, messages });
         self.node.advance_append_async(ready);
         for entry in &safe {
             self.past.note(Position { index: entry.index, term: entry.term });
@@ -590,9 +574,10 @@ impl Group {
         let (end, safe, priority) = (self.end(), self.safe(), self.priority());
         let (sent, facts) = (self.now, Facts { everywhere: self.past.everywhere, ..self.facts });
         let terms = if matches!(text, Text::Behind { .. }) { self.past.terms.clone() } else { Vec::new() };
-        let room = self.room;
-        self.packets
-            .push(Content { to, sent, heard, end, safe, priority, text, facts, terms, room }.packet());
+        let (room, report) = (self.room, text.carries_report().then(|| self.report_for(to)));
+        self.packets.push(
+            Content { to, sent, heard, end, safe, priority, text, facts, terms, room, report }.packet(),
+        );
     }
 
     /// The packets for others. They may be lost, or come late, but not twice in another order.
@@ -629,14 +614,6 @@ impl Group {
         let log = &self.node.raft.raft_log;
         let is_whole = log.applied == log.last_index() && log.term(log.applied) == Ok(self.term());
         self.leading().filter(|_| is_whole)
-    }
-
-    /// The leader, as far as this member knows.
-    #[must_use]
-    pub fn leader(&self) -> Option<MemberId> {
-        // A learner begins no election, so `raft` would remember a silent leader for ever.
-        let is_heard = self.node.raft.election_elapsed < ELECTION + RANKS * APART;
-        Some(self.node.raft.leader_id).filter(|leader| *leader != 0 && is_heard)
     }
 
     /// When this member last had every entry that its leader knew to be safe; `None` if it never did since its start.
@@ -705,15 +682,5 @@ impl Group {
     #[must_use]
     pub const fn vote(&self) -> Vote {
         self.vote
-    }
-
-    /// Whether nobody else can lead now, so that this leader may hand things out.
-    #[must_use]
-    pub fn has_lease(&self, now: u64) -> bool {
-        let is_bound = |answer: &Answer| answer.heard.is_some_and(|sent| now < sent.saturating_add(LEASE_MS));
-        let bound = self.answers.iter().filter(|(_, answer)| is_bound(answer)).map(|(id, _)| *id);
-        self.is_leader()
-            && !self.resigned
-            && self.node.raft.prs().has_quorum(&bound.chain([self.me]).collect())
     }
 }

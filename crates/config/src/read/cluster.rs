@@ -2,6 +2,7 @@
 
 use crate::cluster::{ClusterSettings, member_url};
 use crate::table::Table;
+use postroad_model::fields::{Bounds, Kind};
 
 /// Characters of a site's name at most.
 const LONGEST_SITE: usize = 64;
@@ -15,6 +16,7 @@ pub(super) fn cluster(mut table: Table<'_>) -> ClusterSettings {
     let min_voters = table.integer("min_voters", 1..=u8::MAX).unwrap_or(1);
     let site = table.text("site");
     let catch_up_size = table.size("catch_up_size", 0..=1 << 50);
+    let failure_timeout = failure_timeout(&mut table);
     let replication = table.word("replication").unwrap_or_default();
     let on_standby_loss = table.word("on_standby_loss").unwrap_or_default();
     if let Some(site) = site.as_ref().filter(|site| !is_site_name(&site.value)) {
@@ -38,9 +40,25 @@ pub(super) fn cluster(mut table: Table<'_>) -> ClusterSettings {
         min_voters,
         site: site.map(|text| text.value),
         catch_up_size: catch_up_size.unwrap_or(ClusterSettings::default().catch_up_size),
+        failure_timeout: failure_timeout.unwrap_or(ClusterSettings::default().failure_timeout),
         replication,
         on_standby_loss,
     }
+}
+
+fn failure_timeout(table: &mut Table<'_>) -> Option<u64> {
+    const KEY: &str = "failure_timeout";
+    let timeout = table.duration(KEY);
+    table.declare(KEY, || Kind::Duration { unit: 1, bounds: Bounds { least: 1_000, most: 60_000 } });
+    if !(1_000..=60_000).contains(&timeout?) {
+        table.bad_value(
+            KEY,
+            table.place(KEY),
+            "is out of range",
+            "specify a duration from \"1s\" to \"60s\"",
+        );
+    }
+    timeout
 }
 
 fn is_site_name(name: &str) -> bool {

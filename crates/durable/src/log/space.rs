@@ -139,6 +139,7 @@ impl Log {
         if pressure == Pressure::None {
             self.space.too_small = None;
         }
+        self.release_segments().expect("kept segments lie before a complete checkpoint");
         pressure == Pressure::Full && before != Pressure::Full
     }
 
@@ -181,7 +182,7 @@ impl Log {
             return if is_after_checkpoint { self.sparse(used) } else { BTreeSet::new() };
         }
         let is_busy = engine.is_compacting() || self.completing || !self.waiting.is_empty();
-        let can_free = !self.is_copied() && self.may_checkpoint_fit();
+        let can_free = self.may_checkpoint_fit();
         if is_busy || !can_free || self.checkpoint_frees_space(used) || !self.may_gain_more(engine) {
             return BTreeSet::new();
         }
@@ -221,7 +222,7 @@ impl Log {
     /// The segments whose messages fit into `room`, beside a checkpoint and further acknowledgements.
     fn choose_round(&self, used: &BTreeMap<u64, SegmentUse>, room: u64, members: Members) -> BTreeSet<u64> {
         let (size, checkpoint) = (self.journal.segment_size(), self.expected_checkpoint());
-        let end = self.journal_segment().saturating_sub(self.retained());
+        let end = self.journal_segment();
         let segments = self.journal.segments().into_iter().filter(|segment| segment.number.0 < end);
         let candidates = segments.filter_map(|SegmentInfo { number, size, .. }| {
             Some(Candidate::new(number.0, size, used.get(&number.0)?))
@@ -267,8 +268,7 @@ impl Log {
     /// Whether space is short, and a checkpoint would free enough segments to be worth its own size.
     pub(super) fn checkpoint_frees_space(&self, used: &BTreeMap<u64, SegmentUse>) -> bool {
         let SpaceState { pressure, is_in_round, .. } = self.space;
-        let is_copied = || self.copies.iter().any(|copy| copy.strong_count() > 0);
-        if pressure == Pressure::None || is_copied() || !self.may_checkpoint_fit() {
+        if pressure == Pressure::None || !self.may_checkpoint_fit() {
             return false;
         }
         let (size, checkpoint) = (self.journal.segment_size(), self.expected_checkpoint());
@@ -320,14 +320,14 @@ impl Log {
 
     /// Whether publishers are refused for lack of space, here or at other members.
     pub(super) fn refuses_publishers(&self) -> bool {
-        self.space.pressure == Pressure::Full || self.is_full()
+        self.space.pressure == Pressure::Full || self.is_full() || self.space.exceeded.is_some()
     }
 
     /// The number of segments that a checkpoint would free now.
     fn empty_segments(&self, used: &BTreeMap<u64, SegmentUse>) -> u64 {
         let with_messages = used.len() - usize::from(used.contains_key(&self.journal_segment()));
         (self.journal.segment_count().saturating_sub(with_messages + 1) as u64)
-            .saturating_sub(self.retained())
+            .saturating_sub(self.retention.len() as u64)
     }
 
     /// The size of the last checkpoint, corrected for the change of the state since.
@@ -338,6 +338,12 @@ impl Log {
         }
         let scaled = u128::from(self.checkpoint_bytes) * u128::from(weight) / u128::from(measured_weight);
         u64::try_from(scaled).unwrap_or(self.checkpoint_bytes)
+    }
+
+    /// The estimated size of a snapshot with all messages.
+    pub(crate) fn snapshot_bytes(&self, engine: &Engine) -> u64 {
+        let segments = engine.live_segments().values();
+        self.expected_checkpoint() + segments.map(|held| held.bytes()).sum::<u64>()
     }
 
     fn fill(&self, engine: &Engine) -> Fill {

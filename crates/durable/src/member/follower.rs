@@ -6,6 +6,7 @@ use crate::log::{Log, Members};
 use crate::member::frames::Identity;
 use crate::member::replica::Replica;
 use crate::member::state::StateCopy;
+use crate::member::transfer::Room;
 use bytes::Bytes;
 use postroad_cluster::{Entry, Fault, Group, MemberId, Packet, Sites, TooOld};
 use postroad_journal::{Batch, Checkpoint, FreeError, Lsn};
@@ -36,15 +37,37 @@ impl Follower {
 
     /// To be called every [`TICK_MS`](postroad_cluster::TICK_MS). Times are in milliseconds, by a clock that never goes back.
     pub fn tick(&mut self, now: u64) {
-        self.replica.group.tick(now);
+        self.replica.tick(now, &mut self.log, self.engine.engine());
+        self.replica.group.withdraw_if_stalled();
     }
 
     /// A packet came from another member. [`Self::flush`] does what follows of it.
     ///
     /// # Errors
-    /// [`Fault`], of the other member or of this one.
+    /// [`Fault`], of the other member or of this one. [`Fault::Behind`] waits until a snapshot would fit on the disk.
     pub fn receive(&mut self, now: u64, from: MemberId, bytes: &Bytes) -> Result<(), Fault> {
-        self.replica.group.receive(now, from, bytes)
+        let received = self.replica.group.receive(now, from, bytes);
+        let group = &self.replica.group;
+        // The acknowledgements that would free space come after entries for which there is none. A snapshot skips both.
+        let is_stuck = group.is_write_stalled() && self.log.waiting() > 0 && self.log.is_full();
+        let needed = group.health_of(from).map(|leader| leader.snapshot_bytes);
+        let may_fetch = match received {
+            Err(Fault::Behind) => needed.is_none_or(|bytes| self.room().holds(bytes)),
+            Ok(()) if is_stuck && group.leader() == Some(from) && group.is_left_behind() => {
+                needed.is_some_and(|bytes| self.room().holds_with_reserve(bytes))
+            }
+            _ => return received,
+        };
+        self.replica.group.set_lacks_space(!may_fetch);
+        if may_fetch { Err(Fault::Behind) } else { Ok(()) }
+    }
+
+    /// The space for a snapshot.
+    fn room(&self) -> Room {
+        let journal = self.log.journal();
+        // A failure also ends the journal, which the next write reports.
+        let usage = journal.measure_free_space().map_or((None, 0), |()| journal.usage());
+        Room::new(usage, journal.segment_size())
     }
 
     /// Bytes of a packet of this member come in, and the packet is not whole yet.
@@ -74,6 +97,7 @@ impl Follower {
 
     fn apply(&mut self, entry: &Entry) -> Result<(), DurableError> {
         let index = entry.at.index;
+        self.replica.group.set_lacks_space(false);
         while let Some((step, place)) = self.log.group.next_of(index) {
             self.engine.replay(&step, place).map_err(|error| DurableError::Step(index, error))?;
             TooOld::check(self.replica.group.level(), self.engine.engine().level())?;
@@ -129,10 +153,14 @@ impl Follower {
     }
 
     /// A copy of the state for a member without which this one can't begin to lead ([`Group::owes_state`]). All of it is safe.
-    pub fn copy_state(&mut self, member: MemberId) -> Option<StateCopy> {
+    ///
+    /// While there is no leader, a member that has `discarded` its data gets one too, if it reaches that [`Group::snapshot_floor`].
+    /// It can't vote before.
+    pub fn copy_state(&mut self, member: MemberId, discarded: Option<u64>) -> Option<StateCopy> {
         let group = &self.replica.group;
-        group
-            .owes_state(member)
+        let restores_vote =
+            group.leader().is_none() && discarded.is_some_and(|floor| floor <= group.applied().index);
+        (group.owes_state(member) || restores_vote)
             .then(|| StateCopy::of(self.engine.engine(), &self.replica, group.applied(), &mut self.log))
     }
 
@@ -154,6 +182,11 @@ impl Follower {
     #[must_use]
     pub const fn group(&self) -> &Group {
         &self.replica.group
+    }
+
+    /// The same, to set its timeout and measurements, and to serve [`Group::take_missing`].
+    pub const fn group_mut(&mut self) -> &mut Group {
+        &mut self.replica.group
     }
 
     /// The identity of this member.

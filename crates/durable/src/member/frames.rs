@@ -33,6 +33,27 @@ pub(crate) struct MemberFrame {
     pub(crate) vote: Vote,
     #[serde(deserialize_with = "if_there")]
     pub(crate) past: Past,
+    /// [`Vote::promise_ms`]
+    #[serde(deserialize_with = "if_there")]
+    pub(crate) promise_ms: u64,
+}
+
+/// A vote in a frame of its own.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(crate) struct VoteFrame {
+    vote: Vote,
+    #[serde(deserialize_with = "if_there")]
+    promise_ms: u64,
+}
+
+impl VoteFrame {
+    pub(crate) const fn of(vote: Vote) -> Self {
+        Self { vote, promise_ms: vote.promise_ms }
+    }
+
+    pub(crate) const fn vote(self) -> Vote {
+        Vote { promise_ms: self.promise_ms, ..self.vote }
+    }
 }
 
 /// Reads the last field of a frame, which older versions don't write and pass over.

@@ -3,7 +3,7 @@
 use crate::engine::{DurableEngine, DurableError};
 use crate::member::state::StateCopy;
 use bytes::Bytes;
-use postroad_cluster::{Entry, Fault, Group, MemberId, Missing, Packet, Sites, TooOld, Unchanged};
+use postroad_cluster::{Fault, Group, MemberId, Packet, Sites, TooOld, Unchanged};
 
 /// The level of the first release with sites.
 pub const SITES_LEVEL: u8 = 3;
@@ -57,10 +57,7 @@ impl<R> DurableEngine<R> {
     /// For a member of a cluster: to be called every [`TICK_MS`](postroad_cluster::TICK_MS).
     pub fn tick(&mut self, now: u64) {
         if let Some(replica) = &mut self.replica {
-            if self.log.is_copied() {
-                replica.group.keep_for_copy(self.engine.engine().memory_limit());
-            }
-            replica.group.tick(now);
+            replica.tick(now, &mut self.log, self.engine.engine());
         }
     }
 
@@ -84,18 +81,6 @@ impl<R> DurableEngine<R> {
             return Err(Unchanged::NotUpgraded);
         }
         self.replica.as_mut().ok_or(Unchanged::Busy)?.group.switch_to(site, asked)
-    }
-
-    /// The next entries that a learner lacks. Read them with [`StoredEntries`](super::StoredEntries), and call [`Self::backfill`].
-    pub fn take_missing(&mut self) -> Option<Missing> {
-        self.replica.as_mut()?.group.take_missing()
-    }
-
-    /// As [`Group::backfill`].
-    pub fn backfill(&mut self, missing: &Missing, entries: Vec<Entry>) {
-        if let Some(replica) = &mut self.replica {
-            replica.group.backfill(missing, entries);
-        }
     }
 
     /// A packet came from another member. The next flush does what follows of it.
@@ -128,6 +113,11 @@ impl<R> DurableEngine<R> {
     #[must_use]
     pub fn group(&self) -> Option<&Group> {
         self.replica.as_ref().map(|replica| &replica.group)
+    }
+
+    /// The same, to set its measurements and to serve [`Group::take_missing`].
+    pub fn group_mut(&mut self) -> Option<&mut Group> {
+        self.replica.as_mut().map(|replica| &mut replica.group)
     }
 
     /// Lets somebody join the cluster who is reached at this URL and reads records up to this level; gives the number that it gets.

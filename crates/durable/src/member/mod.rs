@@ -7,7 +7,7 @@
 //!
 //! Where to look: `frames` (what stands in the journal besides steps), `replica` (from the group's work to the journal), `follower`,
 //! `reading` (what a start finds), `state` (a copy of everything for a member that lacks too much), `stored` (old entries for a
-//! learner that catches up from disk), `takeover` (going on without the other members).
+//! member that catches up from disk), `transfer` (storing a copy), `takeover` (going on without the other members).
 
 mod follower;
 pub(crate) mod frames;
@@ -17,13 +17,16 @@ pub(crate) mod replica;
 pub(crate) mod state;
 pub(crate) mod stored;
 mod takeover;
+mod transfer;
 
+pub use crate::log::retention::RetentionLimits;
 pub use follower::Follower;
 pub use frames::Identity;
 pub use leader::SITES_LEVEL;
 pub use state::{StateCopy, StateError, StateWriter};
 pub use stored::StoredEntries;
 pub use takeover::{Leftovers, Succession};
+pub use transfer::{Room, Transfer};
 
 /// The format of the records in the entries. All members of a cluster must have the same.
 pub use postroad_record::FORMAT;

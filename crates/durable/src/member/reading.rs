@@ -45,7 +45,7 @@ impl Found {
     /// Recovery began with a checkpoint that ends with this.
     pub(crate) fn member(&mut self, frame: MemberFrame) {
         self.safe = frame.at.index;
-        self.vote = Some(frame.vote);
+        self.vote = Some(Vote { promise_ms: frame.promise_ms, ..frame.vote });
         self.past = frame.past.clone();
         self.member = Some(frame);
     }

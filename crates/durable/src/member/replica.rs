@@ -2,9 +2,11 @@
 
 use crate::engine::DurableError;
 use crate::log::{KIND_MEMBER, KIND_VOTE, Log, Pending};
-use crate::member::frames::{EntryFrame, Followed, Identity, MemberFrame, encoded, steps_of, turn_of};
+use crate::member::frames::{
+    EntryFrame, Followed, Identity, MemberFrame, VoteFrame, encoded, steps_of, turn_of,
+};
 use postroad_cluster::{Deposed, Entry, Group, Kind, Position};
-use postroad_engine::{Step, StepBytes};
+use postroad_engine::{Engine, Step, StepBytes};
 use postroad_record::FramePlace;
 use std::collections::{BTreeSet, VecDeque};
 
@@ -47,6 +49,15 @@ impl Replica {
         }
     }
 
+    /// Advances the group's time, and tells it of the journal.
+    pub(crate) fn tick(&mut self, now: u64, log: &mut Log, engine: &Engine) {
+        self.group.tick(now);
+        self.group.note_journal(log.snapshot_bytes(engine), log.journal().oldest_read());
+        if log.retention.is_held() {
+            self.group.note_transfer();
+        }
+    }
+
     /// Proposes the steps of a turn as one entry.
     pub(crate) fn propose(&mut self, steps: Vec<StepBytes>) -> Result<(), Deposed> {
         let Some(last) = steps.last().map(|step| step.step) else { return Ok(()) };
@@ -68,11 +79,15 @@ impl Replica {
     ) -> Result<Vec<Entry>, DurableError> {
         let mut safe = Vec::new();
         self.group.set_full(log.is_full().then(|| log.allocated()));
-        log.retention.note_everywhere(self.group.past().everywhere);
+        log.retention.follow(&self.group);
         loop {
             while let Some(work) = self.group.work() {
                 if let Some(vote) = work.vote {
-                    log.push(Pending::Member { payload: encoded(&vote), kind: KIND_VOTE, replaces: None });
+                    log.push(Pending::Member {
+                        payload: encoded(&VoteFrame::of(vote)),
+                        kind: KIND_VOTE,
+                        replaces: None,
+                    });
                 }
                 for entry in work.entries {
                     self.write(&entry, log)?;
@@ -145,6 +160,7 @@ impl Replica {
             members,
             vote: self.group.vote(),
             past: self.group.past().clone(),
+            promise_ms: self.group.vote().promise_ms,
         }
     }
 

@@ -1,8 +1,9 @@
 //! A copy of everything, for a member that is new or lacks more than the leader keeps of the log: the state as a checkpoint has
 //! it, and the messages that this only names.
 
+use crate::log::retention::Hold;
 use crate::log::{KIND_CHECKPOINT, KIND_CHECKPOINT_BEGIN, KIND_MEMBER, KIND_VOTE, Log};
-use crate::member::frames::{Identity, MemberFrame, encoded};
+use crate::member::frames::{Identity, MemberFrame, VoteFrame, encoded};
 use crate::member::replica::Replica;
 use bytes::Bytes;
 use postroad_cluster::{Members, Past, Position, Vote};
@@ -32,7 +33,7 @@ pub enum StateError {
     #[error("failed to store the snapshot: {0}")]
     Append(#[from] AppendError),
     /// The leader has given the copy up.
-    #[error("the member that sent the snapshot is no longer the leader")]
+    #[error("the member that sent the snapshot is no longer the leader, or has run out of disk space")]
     GivenUp,
     /// The received bytes are no state.
     #[error("this version of Postroad can't read the received snapshot")]
@@ -40,6 +41,20 @@ pub enum StateError {
     /// The owner could not note a new generation.
     #[error("failed to start a new data generation: {0}")]
     Unsigned(#[source] std::io::Error),
+}
+
+impl StateError {
+    /// Whether the disk was too full.
+    #[must_use]
+    pub fn is_no_space(&self) -> bool {
+        match self {
+            Self::Append(AppendError::NoSpace { .. }) | Self::Journal(Error::NoSpace { .. }) => true,
+            Self::Journal(Error::Io { source, .. }) => {
+                matches!(source.kind(), std::io::ErrorKind::StorageFull | std::io::ErrorKind::QuotaExceeded)
+            }
+            _ => false,
+        }
+    }
 }
 
 /// The state of a leader after one entry. Safe to hand out once that is safe.
@@ -51,7 +66,8 @@ pub struct StateCopy {
     past: Past,
     identity: Identity,
     /// Until it is dropped the journal keeps the messages.
-    _hold: Arc<()>,
+    hold: Arc<Hold>,
+    bytes: u64,
 }
 
 impl StateCopy {
@@ -65,7 +81,8 @@ impl StateCopy {
             members: replica.group.members().clone(),
             past: replica.group.past().clone(),
             identity: replica.identity.clone(),
-            _hold: log.hold_segments(),
+            hold: log.hold_segments(engine),
+            bytes: log.snapshot_bytes(engine),
         }
     }
 
@@ -75,16 +92,23 @@ impl StateCopy {
         self.at.index
     }
 
+    /// Its estimated size.
+    #[must_use]
+    pub const fn bytes(&self) -> u64 {
+        self.bytes
+    }
+
     /// The next piece; `None` at the end. `read` is as [`read_messages`](crate::read_messages), or gives `None` to end the copy.
     /// A message that can't be read is damaged in the copy too.
     ///
     /// # Errors
-    /// [`StateError::GivenUp`] if `read` says so.
+    /// [`StateError::GivenUp`] if `read` says so, or publishers have needed the space of its messages.
     pub fn next(
         &mut self,
         read: impl FnMut(&[Wanted]) -> Option<Vec<Loaded>>,
     ) -> Result<Option<Vec<u8>>, StateError> {
-        self.pieces.next(read)
+        let piece = self.pieces.next(read);
+        if self.hold.is_revoked() { Err(StateError::GivenUp) } else { piece }
     }
 
     /// The frame behind the last piece: the identity of the receiving member.
@@ -99,6 +123,7 @@ impl StateCopy {
             members,
             vote: Vote::default(),
             past: self.past.clone(),
+            promise_ms: 0,
         })
     }
 }
@@ -203,7 +228,7 @@ impl StateWriter {
         let Opened { journal, writer, keeper, .. } = opened;
         let mut state = Self { journal, writer, keeper, first: None, vote };
         // In a new folder the first frame of all must not be a checkpoint that may lack its end: a start would begin there.
-        state.append(KIND_VOTE, &encoded(&vote))?;
+        state.append(KIND_VOTE, &encoded(&VoteFrame::of(vote)))?;
         Ok(state)
     }
 
@@ -227,10 +252,10 @@ impl StateWriter {
     /// If it can't be written, or is none.
     pub fn finish(mut self, end: &[u8]) -> Result<Identity, StateError> {
         let mut frame: MemberFrame = postcard::from_bytes(end).map_err(|_| StateError::Unreadable)?;
-        frame.vote = self.vote;
+        (frame.vote, frame.promise_ms) = (self.vote, self.vote.promise_ms);
         // A member always knows the term of its last entry.
         if frame.vote.term < frame.at.term {
-            frame.vote = Vote { term: frame.at.term, member: 0 };
+            frame.vote = Vote::none_in(frame.at.term);
         }
         if self.first.is_none() {
             // A broker that has nothing yet.

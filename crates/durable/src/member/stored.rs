@@ -1,47 +1,10 @@
-//! Old entries in the journal, for a learner that catches up from disk: which segments are kept for it, and how they are read.
+//! Old entries in the journal, for a member that catches up from disk.
 
 use crate::log::{KIND_ENTRY, KIND_STEP};
 use crate::member::frames::{EntryFrame, put_step};
 use bytes::BytesMut;
 use postroad_cluster::{Entry, Missing};
 use postroad_journal::{Error, Reader, Walk, WalkPlace};
-use std::collections::VecDeque;
-
-/// The segments with entries that some member lacks.
-#[derive(Debug, Default)]
-pub(crate) struct Retention {
-    /// Segments that are kept at most.
-    pub(crate) most: u64,
-    /// The first entry of each segment that was filled since the start, and that segment.
-    starts: VecDeque<(u64, u64)>,
-    /// The first entry that some member lacks.
-    needed: u64,
-}
-
-impl Retention {
-    /// A new entry begins in this segment.
-    pub(crate) fn note_entry(&mut self, index: u64, segment: u64) {
-        if self.most > 0 && self.starts.back().is_none_or(|(_, known)| *known != segment) {
-            self.starts.push_back((index, segment));
-            while self.starts.pop_front_if(|(_, first)| first.saturating_add(self.most) < segment).is_some() {
-            }
-        }
-    }
-
-    /// All members have the entries up to this one.
-    pub(crate) fn note_everywhere(&mut self, index: u64) {
-        self.needed = index + 1;
-        while self.starts.get(1).is_some_and(|(first, _)| *first <= self.needed) {
-            self.starts.pop_front();
-        }
-    }
-
-    /// How many segments before the current one are kept.
-    pub(crate) fn segments(&self, current: u64) -> u64 {
-        let first = self.starts.front().filter(|(index, _)| *index <= self.needed);
-        first.map_or(self.most, |(_, segment)| current.saturating_sub(*segment).min(self.most))
-    }
-}
 
 /// Reads the entries that one member lacks, batch by batch.
 #[derive(Debug, Default)]

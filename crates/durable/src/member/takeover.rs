@@ -126,9 +126,10 @@ impl Reading {
         engine.each(Engine::distrust_lost_members);
         let identity = Identity { settings, ..resumed.frame.identity.clone() };
         let at = Position { index: resumed.end().index + 1, term: resumed.saved.vote.term + SKIPPED_TERMS };
-        let vote = Vote { term: at.term, member: 0 };
+        let vote = Vote::none_in(at.term);
         let members = survivors.clone();
-        let frame = MemberFrame { identity, at, before: at, members, vote, past: Past::default() };
+        let frame =
+            MemberFrame { identity, at, before: at, members, vote, past: Past::default(), promise_ms: 0 };
         StateWriter::with_state(journal, vote, engine.engine())?.finish(&encoded(&frame)).map(drop)
     }
 

@@ -50,13 +50,14 @@ impl Engine {
 impl Storage {
     /// A cluster has called this single broker as its member. If the broker has just started on an empty disk, it refuses messages
     /// until the process ends: the calls also end when the cluster goes on without it, as after a forced site switch. The caller
-    /// is not authenticated, so that needs a broker that trusts all callers or is `configured` as a member.
-    pub(crate) const fn note_claim(&mut self, trusted: bool, configured: bool) {
+    /// is not authenticated, so a broker that does not trust all callers must be `configured` as a member, and look like one that has
+    /// lost its disk.
+    pub(crate) fn note_claim(&mut self, trusted: bool, configured: bool) {
         let state = &mut self.state;
-        let is_early = state.now.mono < FIRST_CLAIM_MS;
-        if state.is_lost_member() || (is_early && state.is_first_start && (trusted || configured)) {
+        let is_early = (trusted || configured) && state.now.mono < FIRST_CLAIM_MS;
+        if state.is_lost_member() || (is_early && state.is_first_start) {
             state.claimed_until = u64::MAX;
-        } else if trusted || is_early || state.claimed_until > 0 {
+        } else if trusted || (is_early && state.bodies.len() == 0) || state.claimed_until > 0 {
             state.claimed_until = state.now.mono + CLAIM_MS;
         }
     }

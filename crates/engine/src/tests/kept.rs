@@ -336,7 +336,10 @@ fn an_unauthenticated_call_does_not_stop_a_new_broker_that_is_not_configured_as_
     let mut broker = Broker::new();
     continue_with(&mut broker, "queue q");
     broker.ask(Request::Claimed { trusted: false, configured: false }).unwrap();
-    continue_with(&mut broker, "wait 10000\npublish q 1\nstored q = 1");
+    continue_with(&mut broker, "publish q 1\nstored q = 1\nrestart");
+    // A broker with messages has not lost its disk, whatever its file says.
+    broker.ask(Request::Claimed { trusted: false, configured: true }).unwrap();
+    continue_with(&mut broker, "publish q 2\nstored q = 1 2");
 }
 
 /// The reasons for which `net stuck` lists messages.

@@ -11,7 +11,7 @@ mod json_line;
 mod json_value;
 pub(super) mod lost;
 mod mqsc;
-mod parse;
+pub(super) mod parse;
 mod receive;
 mod request;
 mod send;

@@ -20,6 +20,7 @@ const ELECTION: Duration = Duration::from_secs(10);
 Examples:
   postroad member list
   postroad member list --url http://b.example --json
+  postroad member can-stop 2 --wait 10m
   postroad member lead 2")]
 pub(crate) struct MemberCommand {
     #[command(flatten)]
@@ -30,8 +31,16 @@ pub(crate) struct MemberCommand {
 
 #[derive(Debug, Subcommand)]
 enum Verb {
-    /// Show the leader, the voters, and each member's replication lag
+    /// Show the leader, the voters, and each member's replication lag and health
     List(Rows),
+    /// Exit with 0 if the cluster can go on serving without a member, and with 1 if it can't
+    CanStop {
+        /// Its number or address, as 'member list' shows it, or its host
+        member: String,
+        /// How long to wait for that
+        #[arg(long, value_name = "TIME", default_value = "0s", value_parser = super::clients::parse::duration)]
+        wait: Duration,
+    },
     /// Transfer leadership to another member; clients reconnect
     Lead {
         /// Its number, as 'member list' shows it
@@ -51,6 +60,10 @@ pub(super) const MEMBER: &[Column<MemberView>] = &[
     ("ROLE", |m| cell(&m.role)),
     ("REACHED|REACHABLE", |m| cell(&m.reached)),
     ("BEHIND|LAG", |m| cell(&m.behind)),
+    ("|HEALTH", |m| cell(&m.health.map(|it| it.state)).replace('_', " ")),
+    ("|DISK FREE", |m| cell(&m.health.and_then(|it| it.machine.disk_free_bytes).map(print::bytes))),
+    ("|SYNC", |m| cell(&m.health.map(|it| format!("{} ms", it.sync_ms)))),
+    ("|MEMORY", |m| cell(&m.health.and_then(|it| it.machine.memory_bytes).map(print::bytes))),
     ("PRIORITY", |m| cell(&m.priority)),
     ("VERSION", |m| cell(&m.version)),
     ("LEVEL", |m| cell(&m.level)),
@@ -64,6 +77,7 @@ impl MemberCommand {
         let path = Path::of("members");
         let rows = match self.verb {
             Verb::List(rows) => rows,
+            Verb::CanStop { member, wait } => return super::can_stop::run(&api, &member, wait),
             Verb::Lead { member } => return lead(&api, member),
             Verb::RotateSecret => {
                 api.post(&path.word("secret"), Map::new())?;

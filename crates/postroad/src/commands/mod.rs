@@ -5,6 +5,7 @@ pub(crate) mod api;
 pub(crate) mod authorities;
 pub(crate) mod backup;
 pub(crate) mod bridges;
+mod can_stop;
 pub(crate) mod certificates;
 pub(crate) mod check;
 pub(crate) mod clients;

@@ -1,21 +1,24 @@
-//! Reads old entries from the leader's journal for learners that catch up from disk (DR-6).
+//! Reads old entries from the leader's journal for members that catch up from disk (DR-6).
 
 use crate::cluster::FromMember;
-use postroad_cluster::{Entry, MemberId, Missing};
+use crate::engine_loop::loader::RETRY;
+use postroad_cluster::{Entry, Group, MemberId, Missing};
 use postroad_durable::member::StoredEntries;
-use postroad_journal::Reader;
+use postroad_journal::{Error, Reader};
 use std::collections::BTreeMap;
 use tokio::sync::mpsc;
 
 /// Bytes of entries that are read and sent at once.
 const BATCH: usize = 8 << 20;
+/// Times that a read is repeated after an I/O error, before the member gets a snapshot instead.
+const RETRIES: usize = 100;
 
 /// The result of one read.
 #[derive(Debug)]
 pub(crate) struct Batch {
-    pub(super) missing: Missing,
+    missing: Missing,
     /// None if the journal does not have them.
-    pub(super) entries: Vec<Entry>,
+    entries: Vec<Entry>,
     stored: StoredEntries,
 }
 
@@ -34,8 +37,14 @@ impl Backfills {
         Self { reader, leader, places: BTreeMap::new() }
     }
 
-    /// Reads on another thread. The result comes as [`FromMember::Backfill`].
-    pub(super) fn read(&mut self, missing: Missing) {
+    /// Starts the reads that are due, on other threads. Each result comes as [`FromMember::Backfill`].
+    pub(super) fn start(&mut self, group: &mut Group) {
+        while let Some(missing) = group.take_missing() {
+            self.read(missing);
+        }
+    }
+
+    fn read(&mut self, missing: Missing) {
         let mut stored = self.places.remove(&missing.member).unwrap_or_else(|| {
             tracing::info!(
                 member = missing.member,
@@ -46,7 +55,12 @@ impl Backfills {
         });
         let (reader, leader) = (self.reader.clone(), self.leader.clone());
         tokio::task::spawn_blocking(move || {
-            let entries = stored.read(&reader, &missing, BATCH).unwrap_or_else(|error| {
+            let (mut read, mut retries) = (stored.read(&reader, &missing, BATCH), 0..RETRIES);
+            while matches!(read, Err(Error::Io { .. })) && retries.next().is_some() && !leader.is_closed() {
+                std::thread::sleep(RETRY);
+                read = stored.read(&reader, &missing, BATCH);
+            }
+            let entries = read.unwrap_or_else(|error| {
                 tracing::error!(member = missing.member, %error, "failed to read the journal for a lagging member");
                 Vec::new()
             });
@@ -55,9 +69,9 @@ impl Backfills {
         });
     }
 
-    /// Takes a result.
-    pub(super) fn finish(&mut self, Batch { missing, entries, stored }: Batch) -> (Missing, Vec<Entry>) {
+    /// Sends a result.
+    pub(super) fn finish(&mut self, Batch { missing, entries, stored }: Batch, group: &mut Group) {
         self.places.insert(missing.member, stored);
-        (missing, entries)
+        group.backfill(&missing, entries);
     }
 }

@@ -48,18 +48,15 @@ pub(super) fn spares(reader: &Reader, wanted: &[Wanted]) -> Spares {
     sound.collect()
 }
 
-/// Replaces the messages that could not be read by those of other members, and gives all to `done`. A message stays damaged only
-/// if no member that answers has it. `done` is dropped if this member leads no more.
+/// Replaces the messages that could not be read by those of other members. A message stays damaged only if no member that answers
+/// has it. Blocks. `None` if this member leads no more, or the caller has ended.
 pub(crate) fn repair(
     gate: &MemberGate,
     wanted: Vec<Wanted>,
     mut loaded: Vec<Loaded>,
-    done: impl FnOnce(Vec<Loaded>) + Send + 'static,
-) {
-    if loaded.iter().all(|loaded| loaded.bytes.is_ok()) {
-        return done(loaded);
-    }
-    let gate = gate.clone();
+    is_cancelled: impl Fn() -> bool,
+) -> Option<Vec<Loaded>> {
+    let (gate, (done, repaired)) = (gate.clone(), std::sync::mpsc::channel());
     gate.transport().clone().spawn(async move {
         for (wanted, loaded) in wanted.chunks(AT_ONCE).zip(loaded.chunks_mut(AT_ONCE)) {
             let mut entry = None;
@@ -70,8 +67,15 @@ pub(crate) fn repair(
                 tokio::time::sleep(REST).await;
             }
         }
-        done(loaded);
+        // The caller may have ended.
+        let _ = done.send(loaded);
     });
+    loop {
+        match repaired.recv_timeout(REST) {
+            Err(std::sync::mpsc::RecvTimeoutError::Timeout) if !is_cancelled() => {}
+            repaired => return repaired.ok(),
+        }
+    }
 }
 
 /// Asks one member after the other; whether the result is final. All attempts name the `entry` of the first: under load no

@@ -1,17 +1,18 @@
 //! The loop of a member that follows, until it is elected, lacks too much, or is to stop.
 
 use crate::clock::Clock;
-use crate::cluster::MemberError;
+use crate::cluster::backfill::Backfills;
 use crate::cluster::damage::{Lacking, spares};
 use crate::cluster::lead::{FromMember, views};
 use crate::cluster::sites;
 use crate::cluster::takeover::{Readiness, Step};
 use crate::cluster::transport::Transport;
+use crate::cluster::{MemberError, MemberInfo};
 use crate::engine_loop::EngineLoopError;
 use crate::observe::{Histogram, Writing};
 use crate::{ServeError, Signals};
-use postroad_cluster::{Fault, Members, TICK_MS, Vote};
-use postroad_durable::member::Follower;
+use postroad_cluster::{Fault, Members, TICK_MS};
+use postroad_durable::member::{Follower, Transfer};
 use postroad_journal::{Event, Reader, Writer};
 use std::collections::BTreeMap;
 use tokio::sync::{mpsc, watch};
@@ -20,8 +21,8 @@ use tokio::sync::{mpsc, watch};
 pub(super) enum Next {
     /// Lead: it is elected, and has applied everything.
     Lead(Box<Follower>),
-    /// Fetch the whole state from the leader: the member lacks more than it can be sent. Its latest vote stays.
-    Fetch(Option<String>, Vote),
+    /// Fetch the whole state from the leader: the member lacks more than it can be sent.
+    Fetch(Transfer),
     /// Begin a generation with these members.
     TakeOver(Members),
     /// Stop.
@@ -40,6 +41,8 @@ pub(super) struct FollowerLoop<'d> {
     pub(super) clock: Clock,
     /// Durations of this member's writes.
     pub(super) sync: &'d Histogram,
+    /// A member that is elected may need a lagging one before it can begin to lead.
+    pub(super) backfills: &'d mut Backfills,
     pub(super) readiness: Readiness,
 }
 
@@ -68,6 +71,7 @@ impl FollowerLoop<'_> {
                 writing.submitted(batch.last());
                 self.writer.submit(batch).map_err(|error| engine_error(error.into()))?;
             }
+            self.backfills.start(follower.group_mut());
             let packets = follower.take_packets();
             if !self.readiness.is_frozen() {
                 self.transport.send(packets);
@@ -97,6 +101,7 @@ impl FollowerLoop<'_> {
                 Some(event) = self.journal.recv() => {
                     if let Event::Durable(lsn) = event {
                         writing.durable(lsn, self.sync);
+                        follower.group_mut().set_time(self.clock.mono());
                     }
                     journal_event(&mut follower, event)?;
                     continue;
@@ -120,6 +125,7 @@ impl FollowerLoop<'_> {
             self.readiness.note(follower.group());
         }
         follower.set_sites(sites);
+        follower.group_mut().set_resources(self.transport.resources());
         if !self.readiness.is_frozen() {
             follower.tick(now);
         }
@@ -138,12 +144,22 @@ impl FollowerLoop<'_> {
         None
     }
 
+    fn fetch_from(&self, leader: MemberInfo, follower: &Follower) -> Next {
+        let generation = follower.engine().generation();
+        let mut transfer =
+            Transfer::replacing(follower.group(), generation, leader.generation.max(generation));
+        transfer.sources.retain(|address| *address != leader.address);
+        transfer.sources.insert(0, leader.address);
+        transfer.secret = self.transport.common().secrets.shown();
+        Next::Fetch(transfer)
+    }
+
     fn take(&mut self, follower: &mut Follower, message: FromMember) -> Result<Option<Next>, ServeError> {
         let generation = follower.engine().generation();
         match message {
             FromMember::Packet { from, .. } if self.readiness.is_frozen() => {
                 let later = self.transport.info_of(from).filter(|info| info.generation > generation);
-                return Ok(later.map(|info| Next::Fetch(Some(info.address), follower.group().vote())));
+                return Ok(later.map(|info| self.fetch_from(info, follower)));
             }
             FromMember::Superseded(replaced) if replaced == generation => {
                 return Err(MemberError::from(Fault::Superseded).into());
@@ -168,8 +184,7 @@ impl FollowerLoop<'_> {
             FromMember::Packet { from, bytes } => match follower.receive(self.clock.mono(), from, &bytes) {
                 Ok(()) => {}
                 Err(Fault::Behind) => {
-                    let leader = self.transport.info_of(from).map(|info| info.address);
-                    return Ok(Some(Next::Fetch(leader, follower.group().vote())));
+                    return Ok(self.transport.info_of(from).map(|info| self.fetch_from(info, follower)));
                 }
                 Err(error @ (Fault::Misbehaved(..) | Fault::Version(..))) => {
                     tracing::warn!(from, %error, "ignoring a cluster packet");
@@ -178,8 +193,13 @@ impl FollowerLoop<'_> {
             },
             FromMember::Receiving(from) => follower.receiving(self.clock.mono(), from),
             FromMember::List(answer) => drop(answer.send(views(follower.group(), self.transport))),
-            FromMember::Applied(member, answer) => {
-                if let Some(copy) = follower.copy_state(member) {
+            FromMember::IsReady(answer) => drop(answer.send(follower.group().is_ready())),
+            FromMember::Backfill(batch) => self.backfills.finish(*batch, follower.group_mut()),
+            FromMember::Applied(member, receiver, answer) if receiver.generation <= generation => {
+                let discarded = receiver.discarded.filter(|_| !self.readiness.is_frozen());
+                if receiver.check(member, follower.group_mut()).is_ok()
+                    && let Some(copy) = follower.copy_state(member, discarded)
+                {
                     drop(answer.send((copy, self.reader.clone())));
                 }
             }

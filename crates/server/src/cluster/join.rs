@@ -1,26 +1,21 @@
-//! How a member gets its state: all of it, from the leader, over a connection of its own.
+//! How a machine with an empty data folder becomes a member.
 
-use crate::cluster::call::{self, MEMBER, SECRET};
+use crate::ServeError;
+use crate::cluster::call;
+use crate::cluster::fetch::{Fetched, fetch};
 use crate::cluster::relay::{EMPTY, turning_away};
-use crate::cluster::state::{END, STATE, take_piece};
 use crate::cluster::{MemberError, MemberInfo};
 use crate::http::{Joined, Joining};
 use crate::reactor::tls::Certificates;
-use crate::startup::broker::{Bound, journal_options};
-use crate::{ServeError, StorageError};
+use crate::startup::broker::Bound;
 use axum::body::Body;
-use axum::http::{HeaderValue, Request, StatusCode, Uri, header};
+use axum::http::{Request, StatusCode, Uri, header};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use bytes::BytesMut;
-use futures_util::StreamExt;
-use postroad_cluster::{MemberId, Vote};
 use postroad_config::{Config, Password, member_url};
-use postroad_durable::member::{Identity, StateWriter};
-use postroad_journal::FileDisk;
+use postroad_durable::member::Transfer;
 use postroad_tls::Vouching;
 use std::net::UdpSocket;
-use std::sync::Arc;
 use std::time::Duration;
 
 /// The port of the HTTP listener unless a URL says otherwise.
@@ -31,8 +26,6 @@ const ADVERTISE: &str = "POSTROAD_ADVERTISE";
 const REST: Duration = Duration::from_millis(300);
 /// How often a new member asks for the state before it asks to join again.
 const TRIES: u32 = 100;
-/// How long a leader may send nothing of its state.
-const SILENCE: Duration = Duration::from_secs(10);
 
 /// Where somebody asks to join, and as whom.
 #[derive(Debug, PartialEq, Eq)]
@@ -150,9 +143,9 @@ async fn ask_everywhere(
         check_certificate(config, &address)?;
         let joining = Joining { info: MemberInfo::new(config, address), found_at: contact.url.clone() };
         let why = match ask_to_join(contact, &joining, certificates).await {
-            Ok(joined) => match fetch_first(config, contact, certificates, joined).await? {
-                Fetched::Stored(identity) => {
-                    tracing::info!(member = identity.me, cluster = contact.url, "joined the cluster");
+            Ok(joined) => match fetch_first(config, contact, certificates, &joined).await? {
+                Fetched::Stored => {
+                    tracing::info!(member = joined.member, cluster = contact.url, "joined the cluster");
                     return Ok(Entered::Joined);
                 }
                 Fetched::Later(why) => why,
@@ -186,24 +179,18 @@ async fn fetch_first(
     config: &Config,
     contact: &Contact,
     certificates: &Certificates,
-    Joined { member, secret }: Joined,
+    joined: &Joined,
 ) -> Result<Fetched, ServeError> {
-    let leader = (contact.url.as_str(), certificates);
+    let mut transfer = Transfer::first(joined.member);
+    (transfer.sources, transfer.secret) = (vec![contact.url.clone()], joined.secret.clone());
     let mut tries = 0;
     loop {
         tries += 1;
-        match fetch(config, leader, (member, secret.clone()), Vote::default()).await? {
-            Fetched::Later(_) if tries < TRIES => tokio::time::sleep(REST).await,
+        match fetch(config, certificates, transfer.clone()).await? {
+            Fetched::Later(_) if tries < TRIES => {}
             fetched => return Ok(fetched),
         }
     }
-}
-
-/// The result of a request for the state.
-pub(super) enum Fetched {
-    Stored(Identity),
-    /// The leader does not give it now, for this reason.
-    Later(String),
 }
 
 enum Refusal {
@@ -234,47 +221,6 @@ async fn ask_to_join(
     let text =
         axum::body::to_bytes(Body::new(answer), call::LONGEST_ANSWER).await.map_err(|error| later(&error))?;
     serde_json::from_slice(&text).map_err(|error| Refusal::Final(error.to_string()))
-}
-
-/// Fetches the state from a leader, and stores it.
-///
-/// # Errors
-/// If it can't be stored.
-pub(super) async fn fetch(
-    config: &Config,
-    (leader, certificates): (&str, &Certificates),
-    (member, secret): (MemberId, String),
-    vote: Vote,
-) -> Result<Fetched, ServeError> {
-    let request = Request::get(STATE).header(MEMBER, HeaderValue::from(member)).header(SECRET, secret);
-    let request = request
-        .body(Body::empty())
-        .map_err(|error| MemberError::Refused(leader.into(), error.to_string()))?;
-    let answer = match call::ask(leader, certificates, request).await {
-        Ok(answer) if answer.status() == StatusCode::OK => answer,
-        Ok(answer) => return Ok(Fetched::Later(call::reason(answer).await)),
-        Err(error) => return Ok(Fetched::Later(error)),
-    };
-    let disk = FileDisk::new(&config.data_dir)
-        .map_err(|source| StorageError::Folder { folder: config.data_dir.clone(), source })?;
-    let (options, seed) = (journal_options(&config.storage), *uuid::Uuid::new_v4().as_bytes());
-    let mut writer = StateWriter::open(Arc::new(disk), options, seed, vote).map_err(MemberError::from)?;
-    let (mut body, mut buffer) = (Body::new(answer).into_data_stream(), BytesMut::new());
-    while let Ok(Some(bytes)) = tokio::time::timeout(SILENCE, body.next()).await {
-        match bytes {
-            Ok(bytes) => buffer.extend_from_slice(&bytes),
-            Err(error) => {
-                return Ok(Fetched::Later(format!("the snapshot transfer was interrupted: {error}")));
-            }
-        }
-        while let Some((kind, piece)) = take_piece(&mut buffer) {
-            if kind == END {
-                return Ok(Fetched::Stored(writer.finish(&piece).map_err(MemberError::from)?));
-            }
-            writer.write(&piece).map_err(MemberError::from)?;
-        }
-    }
-    Ok(Fetched::Later("the snapshot transfer was interrupted".to_owned()))
 }
 
 #[cfg(test)]

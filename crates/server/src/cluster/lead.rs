@@ -6,7 +6,7 @@ use crate::cluster::damage::{Lacking, Spares};
 use crate::cluster::requests::{Change, Changed, Requests};
 use crate::cluster::takeover::{Candidate, Step};
 use crate::cluster::transport::Transport;
-use crate::cluster::{Amendment, Common, sites};
+use crate::cluster::{Amendment, Common, NoSpace, Receiver, health, sites};
 use crate::engine_loop::EngineLoopError;
 use crate::handoff::mailbox::EffectSender;
 use bytes::Bytes;
@@ -37,9 +37,9 @@ pub(crate) enum FromMember {
     /// Change the members, or their leader.
     Change(Change, Changed),
     /// A member needs the whole state.
-    Copy(oneshot::Sender<StateCopy>),
-    /// The same at a member that is elected, and has not begun to lead.
-    Applied(MemberId, oneshot::Sender<(StateCopy, postroad_journal::Reader)>),
+    Copy(MemberId, Box<Receiver>, oneshot::Sender<Result<StateCopy, NoSpace>>),
+    /// The same at a member that has not begun to lead.
+    Applied(MemberId, Box<Receiver>, oneshot::Sender<(StateCopy, postroad_journal::Reader)>),
     /// Change what the members have in common. The answer comes when a majority has the change.
     Amend(Amendment, oneshot::Sender<()>),
     /// Answer when this disk has everything that is safe now.
@@ -52,6 +52,8 @@ pub(crate) enum FromMember {
     Messages(Lacking, oneshot::Sender<Spares>),
     /// This member's file differs from the cluster's settings in these.
     FileDiffers(Vec<String>),
+    /// Whether this follower has caught up, and can write.
+    IsReady(oneshot::Sender<bool>),
     /// List the members.
     List(oneshot::Sender<Vec<MemberView>>),
     /// List the sites.
@@ -60,7 +62,7 @@ pub(crate) enum FromMember {
     Takeover(Step, oneshot::Sender<Candidate>),
     /// The process at a member's address has replaced this generation.
     Superseded(u64),
-    /// Entries for a learner were read from the journal.
+    /// Entries for a lagging member were read from the journal.
     Backfill(Box<Batch>),
 }
 
@@ -80,10 +82,12 @@ pub(crate) fn views(group: &Group, transport: &Transport) -> Vec<MemberView> {
             _ if votes => "voter",
             _ => "copy",
         };
-        let (behind, disk_full) = (group.last().saturating_sub(has), level.is_some() && priority.is_none());
+        let lacks_space = group.health_of(member).is_some_and(|health| health.lacks_space);
+        let (behind, disk_full) =
+            (group.last().saturating_sub(has), lacks_space || (level.is_some() && priority.is_none()));
         let info = if is_own { Some(transport.info().clone()) } else { transport.info_of(member) };
         let (address, version) = (address.clone(), info.map(|info| info.version));
-        MemberView {
+        let view = MemberView {
             member,
             address,
             site: sites.get(&member).cloned(),
@@ -97,8 +101,10 @@ pub(crate) fn views(group: &Group, transport: &Transport) -> Vec<MemberView> {
             level,
             differs,
             twin: transport.twin(member),
+            health: None,
             concerns: Concerns::default(),
-        }
+        };
+        MemberView { health: health::view(group, &view), ..view }
     };
     members.addresses.iter().map(view).collect()
 }
@@ -110,7 +116,7 @@ pub(crate) struct LeaderTasks {
     transport: Transport,
     next_tick: u64,
     /// Copies of the state that wait until all that they hold is safe.
-    copies: Vec<(StateCopy, oneshot::Sender<StateCopy>)>,
+    copies: Vec<(StateCopy, oneshot::Sender<Result<StateCopy, NoSpace>>)>,
     known: BTreeMap<MemberId, String>,
     /// The level of the records, as of the last turn.
     level: Option<u8>,
@@ -197,10 +203,15 @@ impl LeaderTasks {
                 Err(fault) => return Err(EngineLoopError::Member(fault)),
             },
             FromMember::Change(change, answer) => self.requests.push(change, clock.mono(), answer),
-            FromMember::Copy(answer) => {
+            FromMember::Copy(member, receiver, answer)
+                if receiver.generation <= engine.engine().generation() =>
+            {
                 engine.flush()?;
-                // Without one who asked tries again.
-                self.copies.extend(engine.copy_state().map(|copy| (copy, answer)));
+                match engine.group_mut().map(|group| receiver.check(member, group)) {
+                    Some(Err(refusal)) => drop(answer.send(Err(refusal))),
+                    // Without one who asked tries again.
+                    _ => self.copies.extend(engine.copy_state().map(|copy| (copy, answer))),
+                }
             }
             FromMember::List(answer) => {
                 let mut views = engine.group().map(|group| views(group, &self.transport)).unwrap_or_default();
@@ -268,8 +279,9 @@ impl LeaderTasks {
             }
             FromMember::Takeover(_, answer) => drop(answer.send(Candidate::leader())),
             FromMember::Backfill(batch) => {
-                let (missing, entries) = self.backfills.finish(*batch);
-                engine.backfill(&missing, entries);
+                if let Some(group) = engine.group_mut() {
+                    self.backfills.finish(*batch, group);
+                }
             }
             // The others are for followers.
             _ => {}
@@ -332,7 +344,9 @@ impl LeaderTasks {
                     "a site switch to the target member's site is in progress"
                 }
                 None if engine.is_full() => "the disk is full",
-                None if engine.group().is_some_and(Group::is_slow) => "disk writes are too slow",
+                None if engine.group().is_some_and(|group| group.health().is_stalled()) => {
+                    "the disk has stalled"
+                }
                 None => "the target member has a higher priority",
             };
             tracing::info!(member, why, "transferring leadership");
@@ -394,11 +408,10 @@ impl LeaderTasks {
             tracing::info!(level, "all members are upgraded: raising the cluster's record level");
         }
         self.amend(engine);
-        while let Some(missing) = engine.take_missing() {
-            self.backfills.read(missing);
-        }
-        let packets = engine.take_packets();
-        let Some(group) = engine.group() else { return };
+        let Some(group) = engine.group_mut() else { return };
+        group.set_resources(self.transport.resources());
+        self.backfills.start(group);
+        let packets = group.take_packets();
         if group.members().addresses != self.known {
             self.known.clone_from(&group.members().addresses);
             self.transport.members(self.known.clone());
@@ -409,9 +422,10 @@ impl LeaderTasks {
         // Its messages are read from this disk, which may be the slowest.
         let is_safe =
             |copy: &StateCopy| group.leading().is_some() && copy.index() <= group.safe().min(group.on_disk());
-        for (copy, answer) in self.copies.extract_if(.., |(copy, _)| is_safe(copy)) {
+        for (copy, answer) in self.copies.extract_if(.., |(copy, answer)| is_safe(copy) || answer.is_closed())
+        {
             // The asker may have gone.
-            let _ = answer.send(copy);
+            let _ = answer.send(Ok(copy));
         }
     }
 }

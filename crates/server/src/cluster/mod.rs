@@ -5,10 +5,10 @@
 //!
 //! Where to look: `roles` (the roles, one after the other), `follow` (the loop of a follower), `lead` (what a leader's engine loop has to
 //! do with the others), `transport` (packets between members), `relay`, `pacing` and `pipe` (clients of a follower),
-//! `file_passwords` (logins without hashing), `join` and `state` (how a member gets its state),
+//! `file_passwords` (logins without hashing), `join`, `fetch` and `state` (how a member gets its state), `health` (its report),
 //! `call` (requests to other members), `info` (which machines can work together), `common` (settings and users of all members),
 //! `rollout` (when a changed file applies), `secrets` (how they know each other), `damage` (messages that the leader can't read), `requests` (changes of the members),
-//! `duplicates` (two processes as one member), `sites` (active and standby), `backfill` (a standby catches up from disk), `takeover` (a forced
+//! `duplicates` (two processes as one member), `sites` (active and standby), `backfill` (a member catches up from disk), `takeover` (a forced
 //! site switch), `fencing` (a broker that was replaced), `retired` (data that must not be served again).
 
 mod backfill;
@@ -17,9 +17,11 @@ mod common;
 mod damage;
 mod duplicates;
 pub(crate) mod fencing;
+pub(crate) mod fetch;
 mod file_passwords;
 mod follow;
 mod gate;
+mod health;
 mod info;
 mod join;
 mod lead;
@@ -40,6 +42,7 @@ pub(crate) use call::{INFO, MEMBER, PROCESS, SECRET, SPEAKS};
 pub(crate) use common::{Amendment, Common};
 pub(crate) use damage::{Lacking, MESSAGES, repair};
 pub(crate) use gate::MemberGate;
+pub(crate) use health::SLOW_FOR_MS;
 pub(crate) use info::{MemberInfo, check_compatibility};
 pub(crate) use join::{Entered, advertised, is_bootstrapping, join};
 pub(crate) use lead::{FromMember, LeaderTasks};
@@ -49,7 +52,7 @@ pub(crate) use requests::Change;
 pub(crate) use roles::Node;
 pub(crate) use rollout::Fingerprint;
 pub(crate) use secrets::Secrets;
-pub(crate) use state::{STATE, send_state};
+pub(crate) use state::{NoSpace, Receiver, SIZE, STATE, send_state};
 pub(crate) use transport::{PACKETS, TWIN, Transport};
 
 use postroad_cluster::Fault;

@@ -218,8 +218,11 @@ impl Relay {
 
     /// The member's own paths; everything else is the leader's.
     fn router(self, gate: MemberGate, is_loopback: bool) -> Router {
-        let ready = |State(relay): State<Self>| async move {
-            let is_ready = relay.leader.borrow().is_some() && !relay.transport.awaits_rollout();
+        let own = gate.clone();
+        let ready = move |State(relay): State<Self>| async move {
+            let is_ready = relay.leader.borrow().is_some()
+                && !relay.transport.awaits_rollout()
+                && own.answer(super::FromMember::IsReady).await == Some(true);
             if is_ready { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE }
         };
         let believing =
@@ -271,7 +274,7 @@ pub(super) async fn turning_away<T>(
             let refusal = || async {
                 unavailable(
                     "UNAVAILABLE",
-                    "this member is waiting for a cluster snapshot: connect to another member",
+                    "this member is waiting for its disk or for a cluster snapshot: connect to another member",
                 )
             };
             let router = Router::new().route("/healthz", get(healthy)).fallback(refusal);

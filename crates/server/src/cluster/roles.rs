@@ -1,6 +1,5 @@
 //! The roles of a member, one after the other: it follows, leads, fetches the state, and begins again on its folder.
 
-use crate::auth::link_files::LinkFiles;
 use crate::clock::Clock;
 use crate::cluster::MemberGate;
 use crate::cluster::backfill::Backfills;
@@ -11,27 +10,27 @@ use crate::cluster::relay::{Relay, turning_away};
 use crate::cluster::retired::{Note, fault_of};
 use crate::cluster::takeover::{Readiness, stop_others};
 use crate::cluster::transport::Transport;
-use crate::cluster::{Amendment, Fingerprint, FromMember, MemberError, MemberInfo, fencing, join};
+use crate::cluster::{Amendment, Fingerprint, FromMember, MemberError, MemberInfo, fencing, fetch, join};
 use crate::engine_loop::EngineLoopError;
 use crate::reactor::protocols::amqp_listeners;
 use crate::reactor::tls::Certificates;
 use crate::startup::broker::{Begun, Bound, Broker, Leading, setup};
 use crate::startup::storage::{Storage, refused, start_writer};
 use crate::{End, ServeError, ServeOptions, Signals, StorageError, watch};
-use postroad_cluster::{Fault, Members, Vote};
+use postroad_cluster::Fault;
 use postroad_config::Config;
-use postroad_durable::member::Identity;
+use postroad_durable::member::{Identity, RetentionLimits};
 use postroad_durable::{OpenedFollower, Reading};
-use postroad_journal::Error;
+use postroad_journal::{Error, Operation, Writer};
 use std::time::Duration;
 use tokio::runtime::Runtime;
 use tokio::sync::mpsc;
 use tokio::task::LocalSet;
 
-/// How long the parts of an earlier role may keep the data folder.
-const LEAVE: Duration = Duration::from_secs(10);
-/// How long a member waits that could not fetch the state.
-const REST: Duration = Duration::from_millis(500);
+/// How long clients may wait while a member reads its folder again, before they are turned away.
+const BRIEF: Duration = Duration::from_secs(2);
+/// The pause before the folder is read again: while the role before still has it, and after a read error.
+const REST: (Duration, Duration) = (Duration::from_millis(20), Duration::from_secs(2));
 /// How long a member that takes over goes on responding, so that the response to that request leaves.
 const LAST_RESPONSE: Duration = Duration::from_millis(100);
 
@@ -74,20 +73,23 @@ impl Node<'_> {
         let certificates = Certificates::watched(&self.config.tls)?;
         let mut reading = Some(first);
         loop {
-            let read = reading.take().map_or_else(|| self.read(), Ok)?;
-            let retained =
-                if self.config.cluster.site.is_some() { self.config.cluster.catch_up_size } else { 0 };
+            let read = if reading.is_some() { reading.take() } else { self.read(&certificates)? };
+            let Some(read) = read else { return Ok(()) };
+            // Users are refused below `admin_disk`.
+            let keep_free = self.config.limits.admin_disk.unwrap_or(0);
+            let retained = RetentionLimits { most: self.config.cluster.catch_up_size, keep_free };
             let mut opened = read
                 .retaining(retained)
                 .follow(self.clock.mono())
                 .map_err(|error| refused(&self.config.data_dir, error))?;
             let identity = opened.follower.identity().clone();
             opened.follower.set_priority(self.config.cluster.priority);
+            opened.follower.group_mut().set_failure_timeout(self.config.cluster.failure_timeout);
             let transport = match &*transport {
                 Some(transport) => transport,
                 None => transport.insert(Transport::start(
                     identity.me,
-                    LinkFiles::of(&self.config),
+                    &self.config,
                     self.info(&opened)?,
                     certificates.clone(),
                 )?),
@@ -139,19 +141,38 @@ impl Node<'_> {
         Ok(info)
     }
 
-    /// Reads the folder again. Parts of the role before may still be about to leave it.
-    fn read(&self) -> Result<Reading, ServeError> {
-        let began = std::time::Instant::now();
-        loop {
-            match Storage::read(&self.config.data_dir, setup(&self.config, self.clock)) {
-                Err(StorageError::Journal { source: Error::Locked { .. }, .. })
-                    if began.elapsed() < LEAVE =>
-                {
-                    std::thread::sleep(Duration::from_millis(20));
+    /// Reads the folder again, however long the disk and the role before take. `None`: it was told to stop.
+    fn read(&mut self, certificates: &Certificates) -> Result<Option<Reading>, ServeError> {
+        let (folder, setup) = (self.config.data_dir.clone(), setup(&self.config, self.clock));
+        let (done, mut result) = tokio::sync::oneshot::channel();
+        crate::tasks::detach("reopen", move || {
+            while !done.is_closed() {
+                match Storage::read(&folder, setup.clone()) {
+                    Err(StorageError::Journal { source: Error::Locked { .. }, .. }) => {
+                        std::thread::sleep(REST.0)
+                    }
+                    Err(StorageError::Damaged {
+                        source: error @ Error::Io { operation: Operation::Read, .. },
+                        ..
+                    }) => {
+                        tracing::error!(%error, "failed to read the journal: retrying. If this persists, replace the disk");
+                        std::thread::sleep(REST.1);
+                    }
+                    read => return drop(done.send(read)),
                 }
-                read => return Ok(read?),
             }
-        }
+        });
+        let reading = async {
+            let read = match tokio::time::timeout(BRIEF, &mut result).await {
+                Ok(read) => read,
+                Err(_) => {
+                    tracing::warn!("this member is still reopening its journal, and turns clients away");
+                    turning_away(&self.bound, certificates, false, async { Ok(result.await) }).await?
+                }
+            };
+            Ok(read.map_err(|_| ServeError::EngineGone)??)
+        };
+        self.runtime.block_on(self.signals.unless_stopped(reading)).transpose()
     }
 
     /// The settings with which this member begins to lead: the cluster's. `engine` is told where its own file differs.
@@ -211,6 +232,7 @@ impl Node<'_> {
         let configured = transport.common().settings.broker.compatibility;
         let compatibility = configured.unwrap_or_else(|| follower.engine().default_compatibility());
         crate::startup::broker::set_keepalive(&sockets, &self.config, compatibility)?;
+        let mut backfills = Backfills::new(reader.clone(), owner.clone());
         let following = FollowerLoop {
             writer: &writer,
             reader: &reader,
@@ -220,6 +242,7 @@ impl Node<'_> {
             leader: &leader,
             clock: self.clock,
             sync: &relay.sync,
+            backfills: &mut backfills,
             readiness: Readiness::read(&self.config.data_dir, follower.engine().generation(), self.clock)?,
         };
         crate::tell_ready();
@@ -231,31 +254,16 @@ impl Node<'_> {
         let next = relayed.block_on(self.runtime, following.follow(Box::new(follower), self.signals))?;
         listeners.iter().for_each(tokio::task::JoinHandle::abort);
         drop(leader);
-        let follower = match next {
-            Next::Lead(follower) => follower,
-            Next::Stop => {
-                writer.stop().map_err(|error| ServeError::Engine(error.into()))?;
-                return Ok(false);
-            }
-            Next::TakeOver(members) => {
+        let Next::Lead(follower) = next else {
+            if matches!(next, Next::TakeOver(_)) {
                 relayed.block_on(self.runtime, async { tokio::time::sleep(LAST_RESPONSE).await });
-                writer.stop().map_err(|error| ServeError::Engine(error.into()))?;
-                drop((reader, inbox, relayed));
-                return self.take_over(&members).map(|()| true);
             }
-            Next::Fetch(from, vote) => {
-                // Packets would pile up meanwhile.
-                drop((writer, reader, inbox, relayed));
-                return from.map_or(Ok(true), |from| self.fetch(&from, transport, identity, vote));
-            }
+            // Clients must not wait for the disk, and packets would pile up.
+            drop((relayed, inbox, reader, backfills));
+            return self.stop_following(next, writer, certificates);
         };
         tracing::info!(member = identity.me, "leading");
-        let leader = LeaderTasks::new(
-            inbox,
-            transport.clone(),
-            Backfills::new(reader.clone(), owner.clone()),
-            self.config.cluster.min_voters,
-        );
+        let leader = LeaderTasks::new(inbox, transport.clone(), backfills, self.config.cluster.min_voters);
         let settings = self.settings(transport, owner)?;
         let config = settings.at(&self.config);
         let (gate, users) = (gate.leads(reader.clone()), settings.logins());
@@ -267,46 +275,27 @@ impl Node<'_> {
         self.lead(&config, begun, &relayed)
     }
 
-    /// Begins a generation in which this member is the only voter.
-    fn take_over(&self, members: &Members) -> Result<(), ServeError> {
+    /// Closes the journal, and does what has ended the following. `false`: it was told to stop.
+    fn stop_following(
+        &mut self,
+        next: Next,
+        writer: Writer,
+        certificates: &Certificates,
+    ) -> Result<bool, ServeError> {
+        if let Next::Fetch(transfer) = next {
+            // The snapshot replaces what a full disk has left unwritten.
+            drop(writer);
+            let fetching = self.signals.unless_stopped(fetch::replace(&self.config, &self.bound, transfer));
+            return Ok(self.runtime.block_on(fetching).transpose()?.is_some());
+        }
+        writer.stop().map_err(|error| ServeError::Engine(error.into()))?;
+        let Next::TakeOver(members) = next else { return Ok(false) };
         tracing::warn!(
             "forced site takeover: messages not yet replicated from the active site are unavailable"
         );
-        Ok(self
-            .read()?
-            .take_over(members, |it| fencing::sign(it, true).map(drop))
-            .map_err(MemberError::from)?)
-    }
-
-    /// Replaces this member's state by the leader's. `false`: it was told to stop.
-    fn fetch(
-        &mut self,
-        from: &str,
-        transport: &Transport,
-        identity: &Identity,
-        vote: Vote,
-    ) -> Result<bool, ServeError> {
-        let leader = (from, transport.certificates());
-        tracing::warn!(
-            from,
-            "this member is too far behind and fetches a snapshot. If this recurs, pause the publishers or raise [limits] memory"
-        );
-        let fetching = async {
-            if let join::Fetched::Later(why) =
-                join::fetch(&self.config, leader, (identity.me, transport.common().secrets.shown()), vote)
-                    .await?
-            {
-                tracing::warn!(from, why, "failed to fetch the snapshot: retrying");
-                tokio::time::sleep(REST).await;
-            }
-            Ok(true)
-        };
-        self.runtime.block_on(async {
-            tokio::select! {
-                fetched = turning_away(&self.bound, leader.1, false, fetching) => fetched,
-                () = self.signals.stop() => Ok(false),
-            }
-        })
+        let Some(reading) = self.read(certificates)? else { return Ok(false) };
+        reading.take_over(&members, |it| fencing::sign(it, true).map(drop)).map_err(MemberError::from)?;
+        Ok(true)
     }
 
     fn sockets(&self) -> Result<Vec<Bound>, ServeError> {
@@ -329,7 +318,8 @@ impl Node<'_> {
         match ended {
             Err(ServeError::Engine(EngineLoopError::Deposed)) => {
                 tracing::warn!("this member is no longer the leader: forwarding clients to the new leader");
-                broker.abandon();
+                // Its threads may wait for the disk. They keep the folder locked until they end.
+                crate::tasks::detach("resign", move || broker.abandon());
                 Ok(true)
             }
             Ok(end @ (End::Stop | End::Restart)) => {

@@ -1,13 +1,14 @@
 //! The whole state on its way from the leader to a member: pieces, each behind its kind (1 byte) and its length (4 bytes, little-endian).
 
 use crate::cluster::MemberGate;
-use crate::cluster::repair;
+use crate::engine_loop::loader::read_with_retries;
+use axum::http::{HeaderMap, HeaderName};
 use bytes::{Buf, Bytes, BytesMut};
-use postroad_cluster::MemberId;
-use postroad_durable::member::{StateCopy, StateError};
-use postroad_durable::read_messages;
+use postroad_cluster::{Group, Health, MemberId, Resources};
+use postroad_durable::member::{Room, StateCopy, StateError};
 use postroad_journal::Reader;
-use tokio::sync::{mpsc, oneshot};
+use serde::{Deserialize, Serialize};
+use tokio::sync::mpsc;
 
 /// The path at which a leader hands out its state.
 pub(crate) const STATE: &str = "/cluster/state";
@@ -15,6 +16,50 @@ pub(crate) const STATE: &str = "/cluster/state";
 const RECORDS: u8 = 0;
 /// The kind of the last piece, which has the member's identity.
 pub(super) const END: u8 = 1;
+/// The header of the request with a [`Receiver`], as JSON.
+pub(super) const RECEIVER: HeaderName = HeaderName::from_static("postroad-receiver");
+/// The header of the response with the estimated size of the snapshot.
+pub(crate) const SIZE: HeaderName = HeaderName::from_static("postroad-snapshot-size");
+
+/// The member that asks for a snapshot. Releases before 0.6 say none of this.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Receiver {
+    /// The generation whose state it needs.
+    pub(super) generation: u64,
+    /// As [`Transfer::discarded`](postroad_durable::member::Transfer::discarded).
+    pub(super) discarded: Option<u64>,
+    pub(super) room: Option<Room>,
+    /// An earlier attempt has filled its disk.
+    pub(super) has_run_out: bool,
+    pub(super) resources: Resources,
+}
+
+/// The refusal of a snapshot that would not fit.
+#[derive(Debug, thiserror::Error)]
+#[error("the snapshot does not fit on the member's disk: reduce the backlog, or enlarge the disk")]
+pub(crate) struct NoSpace;
+
+impl Receiver {
+    pub(crate) fn of(headers: &HeaderMap) -> Self {
+        headers
+            .get(RECEIVER)
+            .and_then(|json| serde_json::from_slice(json.as_bytes()).ok())
+            .unwrap_or_default()
+    }
+
+    /// Checks the member's space, and takes the request as its health report: it sends no packets meanwhile.
+    pub(super) fn check(&self, member: MemberId, group: &mut Group) -> Result<(), NoSpace> {
+        let Some(room) = self.room else { return Ok(()) };
+        let fits = room.holds(group.health().snapshot_bytes);
+        let (resources, lacks_space) = (self.resources, self.has_run_out || !fits);
+        group.note_health(
+            member,
+            Some(Health { resources, lacks_space, is_fetching: true, lag_ms: Some(0), ..Health::default() }),
+        );
+        if fits { Ok(()) } else { Err(NoSpace) }
+    }
+}
 
 /// Sends the state to a member. Blocks, and reads from the disk.
 pub(crate) fn send_state(
@@ -27,11 +72,7 @@ pub(crate) fn send_state(
         let length = u32::try_from(piece.len()).unwrap_or(u32::MAX).to_le_bytes();
         to.blocking_send(Ok([&[kind], &length[..], piece].concat().into())).is_ok()
     };
-    let read = |wanted: &[_]| {
-        let (done, repaired) = oneshot::channel();
-        repair(gate, wanted.to_vec(), read_messages(reader, wanted), |all| drop(done.send(all)));
-        repaired.blocking_recv().ok()
-    };
+    let read = |wanted: &[_]| read_with_retries(reader, Some(gate), wanted, || to.is_closed());
     while let Some(piece) = copy.next(read)? {
         if !send(RECORDS, &piece) {
             // The member has gone; it will ask again.

@@ -12,7 +12,7 @@ use crate::cluster::lead::FromMember;
 use crate::reactor::tls::Certificates;
 use crate::reactor::websocket::Upgraded;
 use bytes::{Bytes, BytesMut};
-use postroad_cluster::{DEFAULT_SITE, MemberId, Packet, Replication, Sites};
+use postroad_cluster::{DEFAULT_SITE, MemberId, Packet, Replication, Resources, Sites};
 use postroad_config::Config;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -68,6 +68,9 @@ struct Own {
     certificates: Certificates,
     link_files: LinkFiles,
     started: Instant,
+    resources: tokio::sync::watch::Receiver<Resources>,
+    /// `[cluster] failure_timeout`.
+    failure_timeout: Duration,
     known: Mutex<Known>,
 }
 
@@ -107,7 +110,7 @@ impl Transport {
     /// Starts the thread, for the packets of this member.
     pub(crate) fn start(
         me: MemberId,
-        link_files: LinkFiles,
+        config: &Config,
         info: MemberInfo,
         certificates: Certificates,
     ) -> Result<Self, ServeError> {
@@ -118,7 +121,9 @@ impl Transport {
             me,
             info,
             certificates,
-            link_files,
+            link_files: LinkFiles::of(config),
+            resources: super::health::watch_resources(crate::stats::Machine::of(config))?,
+            failure_timeout: Duration::from_millis(config.cluster.failure_timeout),
             started: Instant::now(),
             known: Mutex::default(),
         });
@@ -145,6 +150,11 @@ impl Transport {
 
     pub(crate) fn me(&self) -> MemberId {
         self.own.me
+    }
+
+    /// The latest figures of this machine.
+    pub(super) fn resources(&self) -> Resources {
+        *self.own.resources.borrow()
     }
 
     /// The time since this process became a member.
@@ -178,7 +188,7 @@ impl Transport {
     pub(crate) async fn lost(&self, member: MemberId, note_contact: impl Fn(bool)) {
         let mut reached = Instant::now();
         let mut is_reached = true;
-        while reached.elapsed() < LOST {
+        while reached.elapsed() < LOST.max(self.own.failure_timeout) {
             tokio::time::sleep(SILENCE / 2).await;
             if is_reached != self.reaches(member) {
                 is_reached = !is_reached;
@@ -455,7 +465,7 @@ async fn carry(
                 }
                 let process = answer.get(PROCESS).and_then(|number| number.to_str().ok()?.parse().ok());
                 own.known().processes.connected(member, process);
-                match carry_over(stream, &mut packets).await {
+                match carry_over(stream, &mut packets, SILENCE.max(own.failure_timeout / 2)).await {
                     Ok(()) => return,
                     Err(error) => error.to_string(),
                 }
@@ -476,12 +486,13 @@ async fn carry(
 async fn carry_over(
     stream: impl AsyncRead + AsyncWrite,
     packets: &mut mpsc::Receiver<Vec<Bytes>>,
+    silence: Duration,
 ) -> std::io::Result<()> {
     let (mut reader, mut writer) = tokio::io::split(stream);
     let listen = async {
         let mut words = [0; 64];
         loop {
-            moves(SILENCE, reader.read(&mut words)).await?;
+            moves(silence, reader.read(&mut words)).await?;
         }
     };
     let send = async {

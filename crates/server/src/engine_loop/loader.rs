@@ -1,47 +1,71 @@
-//! The thread that reads messages back from the journal, so that a slow disk holds up neither sockets nor engine.
+//! The threads that read messages back from the journal, so that a slow disk holds up neither sockets nor engine.
 
 use crate::cluster::MemberGate;
 use crate::handoff::{EngineHandle, Input};
-use postroad_durable::read_messages;
-use postroad_engine::Wanted;
+use postroad_durable::{read_messages, try_read_messages};
+use postroad_engine::{Loaded, Wanted};
 use postroad_journal::Reader;
 use std::io;
-use std::sync::mpsc as blocking;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, mpsc as blocking};
 use std::thread::JoinHandle;
+use std::time::{Duration, Instant};
 
-/// Reads messages in the order in which they are asked for.
+/// The pause before a failed read is repeated.
+pub(crate) const RETRY: Duration = Duration::from_millis(100);
+/// The time after which a member asks the others for messages that it fails to read.
+const ASK_OTHERS_AFTER: Duration = Duration::from_secs(1);
+/// The time for which a read must fail, while other parts of the disk can be read, before its message counts as damaged.
+const GIVE_UP_AFTER: Duration = Duration::from_secs(60);
+
+/// Reads messages in the order in which they are asked for. Those that fail are retried on a second thread.
 #[derive(Debug)]
 pub(crate) struct Loader {
-    /// `None` only while the thread is being ended.
+    /// `None` only while the threads are being ended.
     requests: Option<blocking::Sender<Vec<Wanted>>>,
-    thread: Option<JoinHandle<()>>,
+    is_ending: Arc<AtomicBool>,
+    threads: Vec<JoinHandle<()>>,
 }
 
 impl Loader {
-    /// Starts the thread; what it reads goes to `engine`. Damaged messages are read at the members behind `gate`.
+    /// Starts the threads; what they read goes to `engine`. Damaged messages are read at the members behind `gate`.
     ///
     /// # Errors
     /// If the system gives no thread.
     pub(crate) fn start(reader: Reader, engine: EngineHandle, gate: Option<MemberGate>) -> io::Result<Self> {
         let (requests, inbox) = blocking::channel::<Vec<Wanted>>();
+        let (retries, failures) = blocking::channel::<Vec<Wanted>>();
+        let is_ending = Arc::new(AtomicBool::new(false));
+        let retry_all = {
+            let (reader, engine, is_ending) = (reader.clone(), engine.clone(), Arc::clone(&is_ending));
+            move || {
+                let read = |wanted: Vec<_>| {
+                    read_with_retries(&reader, gate.as_ref(), &wanted, || is_ending.load(Ordering::Relaxed))
+                };
+                failures.into_iter().map_while(read).for_each(|loaded| engine.send(Input::Loaded(loaded)));
+            }
+        };
         let read_all = move || {
-            while let Ok(wanted) = inbox.recv() {
-                let (loaded, engine) = (read_messages(&reader, &wanted), engine.clone());
-                let done = move |loaded| engine.send(Input::Loaded(loaded));
-                match &gate {
-                    Some(gate) => crate::cluster::repair(gate, wanted, loaded, done),
-                    None => done(loaded),
+            for wanted in inbox {
+                let mut loaded = read_messages(&reader, &wanted);
+                let failed = wanted.iter().zip(&loaded).filter(|(_, read)| read.bytes.is_err());
+                let failed: Vec<_> = failed.map(|(wanted, _)| *wanted).collect();
+                loaded.retain(|read| read.bytes.is_ok());
+                engine.send(Input::Loaded(loaded));
+                if !failed.is_empty() && retries.send(failed).is_err() {
+                    return;
                 }
             }
         };
-        let thread = std::thread::Builder::new().name("postroad-loader".to_owned()).spawn(read_all)?;
-        Ok(Self { requests: Some(requests), thread: Some(thread) })
+        let named = |name: &str| std::thread::Builder::new().name(format!("postroad-{name}"));
+        let threads = vec![named("loader").spawn(read_all)?, named("reread").spawn(retry_all)?];
+        Ok(Self { requests: Some(requests), is_ending, threads })
     }
 
     /// Has messages read.
     pub(crate) fn load(&self, wanted: Vec<Wanted>) {
         if let Some(requests) = &self.requests {
-            // The thread ends only with this.
+            // The thread ends only with the engine.
             let _ = requests.send(wanted);
         }
     }
@@ -50,9 +74,44 @@ impl Loader {
 impl Drop for Loader {
     fn drop(&mut self) {
         self.requests = None;
-        if let Some(thread) = self.thread.take() {
+        self.is_ending.store(true, Ordering::Relaxed);
+        for thread in self.threads.drain(..) {
             // The thread does not panic; and if it had, there would be nothing left to do for it.
             let _ = thread.join();
         }
     }
+}
+
+/// Reads messages until the result is final, here or at other members. `None` if the caller or this member's role has ended.
+pub(crate) fn read_with_retries(
+    reader: &Reader,
+    gate: Option<&MemberGate>,
+    wanted: &[Wanted],
+    is_cancelled: impl Fn() -> bool,
+) -> Option<Vec<Loaded>> {
+    let began = Instant::now();
+    let (mut readable_since, mut is_logged) = (began, false);
+    while !is_cancelled() {
+        let (mut loaded, may_pass) = try_read_messages(reader, wanted);
+        let Some(reason) = loaded.iter().find_map(|read| read.bytes.clone().err()) else {
+            return Some(loaded);
+        };
+        if let Some(gate) = gate.filter(|_| !may_pass || began.elapsed() >= ASK_OTHERS_AFTER) {
+            loaded = crate::cluster::repair(gate, wanted.to_vec(), loaded, &is_cancelled)?;
+        }
+        if !may_pass
+            || loaded.iter().all(|read| read.bytes.is_ok())
+            || readable_since.elapsed() >= GIVE_UP_AFTER
+        {
+            return Some(loaded);
+        }
+        if !reader.is_disk_readable() {
+            readable_since = Instant::now();
+        }
+        if !std::mem::replace(&mut is_logged, true) {
+            tracing::error!(reason, "failed to read stored messages: retrying");
+        }
+        std::thread::sleep(RETRY);
+    }
+    None
 }

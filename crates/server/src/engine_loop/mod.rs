@@ -199,6 +199,20 @@ impl EngineLoop {
     /// # Errors
     /// [`EngineLoopError`] if the journal fails.
     pub(crate) async fn run(mut self) -> Result<(), EngineLoopError> {
+        match self.serve().await {
+            Ok(()) if self.leader.is_some() => Ok(self.writer.stop()?),
+            Ok(()) => self.stop(),
+            Err(EngineLoopError::Deposed) => {
+                // These wait for the disk when they are dropped, and this thread has clients to close.
+                let disk_threads = (self.writer, self.helpers.loader);
+                crate::tasks::detach("close", move || drop(disk_threads));
+                Err(EngineLoopError::Deposed)
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    async fn serve(&mut self) -> Result<(), EngineLoopError> {
         let mut inputs = Vec::with_capacity(INBOX);
         let mut more = true;
         loop {
@@ -215,9 +229,8 @@ impl EngineLoop {
             if self.advance_shutdown()? {
                 if let Some(leader) = &mut self.leader {
                     leader.leave(&mut self.engine, self.clock).await;
-                    return Ok(self.writer.stop()?);
                 }
-                return self.stop();
+                return Ok(());
             }
             if let Some(leader) = &mut self.leader
                 && leader.change_members(&mut self.engine, self.clock).await
@@ -384,11 +397,19 @@ impl EngineLoop {
         }
         let commands_wait = self.intake.catch_up(&mut turn);
         let more = self.engine.run(now, TASKS_PER_TURN) || commands_wait;
+        self.tell_time();
         self.engine.flush()?;
         self.pass_on()?;
         self.log_full_disk();
         self.settling.take_if(|_| !self.engine.engine().awaits_neighbours());
         Ok(more)
+    }
+
+    /// A member measures its writes for its health report.
+    fn tell_time(&mut self) {
+        if let Some(group) = self.engine.group_mut() {
+            group.set_time(self.clock.mono());
+        }
     }
 
     fn log_full_disk(&mut self) {
@@ -468,6 +489,7 @@ impl EngineLoop {
         match event {
             Event::Durable(lsn) => {
                 self.helpers.observer.durable(lsn);
+                self.tell_time();
                 self.engine.became_durable(lsn);
             }
             Event::Space => self.engine.space()?,

@@ -7,7 +7,7 @@ use crate::cluster::fencing::{self, SUPERSEDED};
 use crate::cluster::takeover::{Step, TAKEOVER, is_frozen};
 use crate::cluster::{
     Amendment, Change, FromMember, INFO, Lacking, MEMBER, MESSAGES, MemberGate, MemberInfo, MemberView,
-    PACKETS, PROCESS, RELAY, SECRET, SPEAKS, STATE, TWIN, check_compatibility, send_state,
+    PACKETS, PROCESS, RELAY, Receiver, SECRET, SIZE, SPEAKS, STATE, TWIN, check_compatibility, send_state,
 };
 use crate::reactor::protocols::{AMQP, PROTOCOLS};
 use crate::reactor::websocket::Upgraded;
@@ -209,19 +209,19 @@ pub(crate) fn member_routes(gate: MemberGate, sockets: Option<mpsc::UnboundedSen
 }
 
 /// The answer of a single broker to members that call it. It may have been one of them, and have lost its disk. Anybody can call,
-/// so a broker with logins refuses messages only for calls that begin soon after its start, as those of its cluster would.
+/// so a broker with logins ignores the call unless its file is that of a member.
 pub(super) async fn no_member(app: App, request: Request) -> Response {
     let (broker, generation) = (app.info.forks.broker, app.info.forks.fence().map_or(0, |it| it.number));
     if info_of(&request).is_some_and(|info| fencing::is_earlier(&info, broker, generation)) {
         return conflict(&SUPERSEDED).into_response();
     }
-    if info_of(&request).is_some() {
+    let configured = app.info.founder.as_ref().is_some_and(|it| it.info.is_configured());
+    if info_of(&request).is_some() && (configured || app.info.logins.is_open()) {
         let (statistics, peer) = (&app.info.statistics, Origin::of(&request).peer.ip());
         if statistics.table().called_as_member.replace((peer, statistics.now())).is_none() {
             tracing::error!(%peer, "a cluster treats this standalone broker as a member: if it replaces a member that lost its disk, \
                  keep this data directory and restart with --join and a new directory");
         }
-        let configured = app.info.founder.as_ref().is_some_and(|it| it.info.is_configured());
         // A broker that stops takes no messages anyway.
         drop(app.admin.ask(postroad_api::ask::claimed(app.info.logins.is_open(), configured)).await);
     }
@@ -336,21 +336,24 @@ async fn state(State(gate): State<MemberGate>, headers: HeaderMap) -> Response {
     let (Some(member), Some(reader)) = (gate.asker(&headers), gate.reader.clone()) else {
         return stranger();
     };
-    match gate.ask(FromMember::Copy).await {
-        Ok(copy) => state_for(member, copy, reader, gate),
+    match gate.ask(|answer| FromMember::Copy(member, Box::new(Receiver::of(&headers)), answer)).await {
+        Ok(Err(refusal)) => ApiError::unavailable(refusal.to_string()).into_response(),
+        Ok(Ok(copy)) => state_for(member, copy, reader, gate),
         Err(error) => error.into_response(),
     }
 }
 
-/// The state of a member that is elected, if it can't begin to lead without the one that asks.
+/// The state of a member that does not lead, if no member can begin to lead without the one that asks.
 pub(crate) async fn state_of_elected(gate: MemberGate, headers: &HeaderMap) -> Option<Response> {
     let member = gate.asker(headers)?;
-    let (copy, reader) = gate.answer(|answer| FromMember::Applied(member, answer)).await?;
+    let (copy, reader) =
+        gate.answer(|answer| FromMember::Applied(member, Box::new(Receiver::of(headers)), answer)).await?;
     Some(state_for(member, copy, reader, gate))
 }
 
 fn state_for(member: u64, copy: StateCopy, reader: Reader, gate: MemberGate) -> Response {
     tracing::info!(member, entry = copy.index(), "sending a snapshot to a member");
+    let size = (SIZE, HeaderValue::from(copy.bytes()));
     let (pieces, mut sent) = mpsc::channel(PIECES);
     // Reads from the disk.
     tokio::task::spawn_blocking(move || {
@@ -361,5 +364,5 @@ fn state_for(member: u64, copy: StateCopy, reader: Reader, gate: MemberGate) -> 
     });
     let body = Body::from_stream(futures_util::stream::poll_fn(move |context| sent.poll_recv(context)));
     let kind = (header::CONTENT_TYPE, HeaderValue::from_static("application/octet-stream"));
-    ([kind], body).into_response()
+    ([kind, size], body).into_response()
 }

@@ -11,14 +11,14 @@ use axum::Extension;
 use axum::http::{HeaderMap, header};
 use axum::response::{IntoResponse, Response};
 use postroad_api::{
-    BudgetView, InterestedView, JoinState, JoinView, MachineView, MemberView, ObjectView, RightOn, SiteView,
-    StatusView, StoreCount, StoreKind,
+    BudgetView, InterestedView, JoinState, JoinView, MachineView, MemberHealth, MemberView, ObjectView,
+    RightOn, SiteView, StatusView, StoreCount, StoreKind,
 };
 use postroad_model::definition::Right;
 use std::collections::BTreeSet;
 use std::fmt::{Display, Write};
 use std::sync::atomic::Ordering;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 const CONTENT_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 /// The older text format of Prometheus, for scrapers that ask for it.
@@ -176,6 +176,22 @@ const MEMBERS: &[Family<(String, MemberView)>] = &[
     ("member_behind_entries", false, "Replication lag of the member, in log entries", |(_, m)| {
         m.behind.into()
     }),
+    ("member_healthy", false, "Whether the member responds, is up to date and can write", |(_, m)| {
+        m.is_healthy().into()
+    }),
+];
+
+/// The members' own reports.
+const MEMBER_HEALTH: &[Family<(String, MemberHealth)>] = &[
+    ("member_disk_free_bytes", false, "Free space on the member's data disk", |(_, h)| {
+        h.machine.disk_free_bytes.unwrap_or(0).into()
+    }),
+    ("member_memory_bytes", false, "Resident memory of the member", |(_, h)| {
+        h.machine.memory_bytes.unwrap_or(0).into()
+    }),
+    ("member_lag_seconds", false, "Time for which the member has been catching up", |(_, h)| {
+        (h.lag_ms / 1_000).into()
+    }),
 ];
 
 const SITES: &[Family<SiteView>] = &[
@@ -294,9 +310,7 @@ impl Page {
             sync,
         });
         page.role(info.gate.as_ref().map(|_| (true, true)));
-        let members: Vec<_> =
-            table.members.iter().map(|view| (view.member.to_string(), view.clone())).collect();
-        page.table(MEMBERS, &members.iter().collect::<Vec<_>>(), |(number, _)| vec![("member", number)]);
+        page.members(&table.members);
         page.table(SITES, &table.sites.iter().collect::<Vec<_>>(), |site| vec![("site", &site.name)]);
         page.table(BROKER, table.status().as_slice(), |_| Vec::new());
         let budgets: Vec<_> = table.status().into_iter().flat_map(|status| &status.budgets).collect();
@@ -377,6 +391,28 @@ impl Page {
             for item in items {
                 self.sample(&sample, &labels(item), value(item));
             }
+        }
+    }
+
+    fn members(&mut self, views: &[MemberView]) {
+        let members: Vec<_> = views.iter().map(|view| (view.member.to_string(), view.clone())).collect();
+        self.table(MEMBERS, &members.iter().collect::<Vec<_>>(), |(number, _)| vec![("member", number)]);
+        let reports: Vec<_> =
+            members.into_iter().filter_map(|(number, view)| Some((number, view.health?))).collect();
+        self.table(MEMBER_HEALTH, &reports.iter().collect::<Vec<_>>(), |(number, _)| {
+            vec![("member", number)]
+        });
+        self.family(
+            "member_sync_seconds",
+            "gauge",
+            "Duration of the member's latest journal sync, or of its current disk stall",
+        );
+        for (number, health) in &reports {
+            self.sample(
+                "member_sync_seconds",
+                &[("member", number)],
+                Duration::from_millis(health.sync_ms).as_secs_f64(),
+            );
         }
     }
 

@@ -41,7 +41,8 @@ pub enum StorageError {
     /// Data that was safe on disk is not there as it was written.
     #[error(
         "the data in {folder} can't be used: {source}. Do not delete the directory: run 'postroad journal salvage {folder}' \
-         to recover all readable messages and list what is missing",
+         to recover all readable messages and list what is missing. If it belongs to a member of a cluster that is still \
+         available, move it aside and rejoin instead",
         folder = folder.display()
     )]
     Damaged {

@@ -11,7 +11,7 @@ use std::process::ExitCode;
 const USAGE: &str = "\
 usage: postroad-sim [--seed N] [--operations N] [--runs N] [--compatibility VALUE] [--features LIST]
                     [--links] [--three] [--shares] [--operators] [--branches] [--topics] [--cluster] [--sites] [--disks]
-                    [--plain] [--twin] [--keep-going] [--trace N] [--sabotage BUG]
+                    [--maintenance] [--plain] [--twin] [--keep-going] [--trace N] [--sabotage BUG]
 
   --seed N         the first seed (default 1); each further run takes the next one
   --operations N   operations of a run (default 2000)
@@ -26,6 +26,7 @@ usage: postroad-sim [--seed N] [--operations N] [--runs N] [--compatibility VALU
   --cluster        three members in the place of the one broker
   --sites          a cluster at two sites, with planned switches (counted as stops) and forced ones (as starts on another folder)
   --disks          a broker, a cluster or two sites whose disks fill again and again; it ignores --operations
+  --maintenance    three or five members with slow, hanging and small disks, slow lines and absences; 500 operations are one incident
   --plain          without transactions and shared objects: the histories that seeds gave before there were any
   --twin           every run twice: both must see the same
   --keep-going     go on after a violation
@@ -34,7 +35,7 @@ usage: postroad-sim [--seed N] [--operations N] [--runs N] [--compatibility VALU
                    groups, swapped; with --branches groups, acks, leaf, virtual;
                    with --links early, freed, line, blocks; with --shares route; with --operators receipts, hearsay, clone, letters, witness;
                    with --topics early, copies, rights, virtual, repeated; with --cluster leader, disk,
-                   checkpoint, lease, forgetful, hasty, swept; with --sites standby, candidate
+                   checkpoint, lease, forgetful, hasty, swept; with --sites standby, candidate; with --maintenance backfill, timeout
 ";
 
 struct Arguments {
@@ -164,6 +165,7 @@ fn read(mut words: impl Iterator<Item = String>) -> Result<Arguments, String> {
             "--topics" => arguments.run = topics::run,
             "--cluster" => arguments.run = run_cluster,
             "--sites" => arguments.run = sites::run,
+            "--maintenance" => arguments.run = sites::maintenance::run,
             "--disks" => arguments.run = disks::run,
             "--three" => {
                 arguments.run = network::run;
@@ -201,6 +203,8 @@ fn sabotage(name: &str) -> Result<Sabotage, String> {
         "swept" => Sabotage::NoSwept,
         "standby" => Sabotage::NoStandbyWait,
         "candidate" => Sabotage::StaleCandidate,
+        "backfill" => Sabotage::HollowBackfill,
+        "timeout" => Sabotage::OwnTimeoutLease,
         "split" => Sabotage::SplitCommit,
         "copies" => Sabotage::NoCopies,
         "free" => Sabotage::FreeEnlisted,

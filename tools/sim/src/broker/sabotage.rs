@@ -63,6 +63,10 @@ pub enum Sabotage {
     NoStandbyWait,
     /// The standby member with the oldest log takes over.
     StaleCandidate,
+    /// A batch of entries from the leader's journal loses the steps of its first entry.
+    HollowBackfill,
+    /// A leader extends its lease by its own failure timeout, whatever the others have promised.
+    OwnTimeoutLease,
     /// A change of policies is recorded as complete without the new settings of the stores.
     SkippedPolicy,
     /// A change of policies never reaches the existing destinations.

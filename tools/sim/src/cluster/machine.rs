@@ -5,7 +5,7 @@ use crate::check::Violation;
 use crate::faults::after_death;
 use crate::random::Random;
 use postroad_cluster::{Fault, Group, MemberId, Packet, TICK_MS, Vote};
-use postroad_durable::member::{StateCopy, StateError, StateWriter};
+use postroad_durable::member::{StateCopy, StateError, StateWriter, StoredEntries};
 use postroad_durable::{DurableError, OpenError, OpenedFollower, Setup};
 use postroad_journal::{Error, MemDisk, Reader, Work};
 use std::sync::Arc;
@@ -131,6 +131,7 @@ impl Machine {
                     opened.follower.tick(now);
                 }
                 follow(opened, syncs, sabotage)?;
+                backfill(opened.follower.group_mut(), &opened.reader)?;
                 Ok(opened.follower.take_packets())
             }
             Role::Leads(broker) => {
@@ -141,11 +142,21 @@ impl Machine {
                     broker.disk_idle()?;
                 }
                 broker.attend()?;
-                Ok(broker.member().0.take_packets())
+                let (engine, reader) = broker.member();
+                engine.group_mut().map_or(Ok(()), |group| backfill(group, reader))?;
+                Ok(engine.take_packets())
             }
             _ => Ok(Vec::new()),
         }
     }
+}
+
+/// Sends members the entries that are only in the journal.
+fn backfill(group: &mut Group, reader: &Reader) -> Result<(), Error> {
+    while let Some(missing) = group.take_missing() {
+        group.backfill(&missing, StoredEntries::default().read(reader, &missing, 20_000)?);
+    }
+    Ok(())
 }
 
 /// Writes the state that another member has copied into a member's folder.

@@ -14,12 +14,10 @@ pub(crate) mod faults;
 mod machine;
 pub(crate) mod same;
 
-pub(crate) use machine::store_state;
-
 use crate::broker::{Config, Sabotage, Term};
 use crate::check::Violation;
 use crate::random::Random;
-use machine::{Machine, Role};
+use machine::{Machine, Role, store_state};
 use postroad_cluster::{Fault, Group, MemberId, Packet, Position, TICK_MS, Vote};
 use postroad_durable::DurableError;
 use std::collections::BTreeMap;

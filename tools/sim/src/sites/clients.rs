@@ -25,7 +25,13 @@ pub(super) struct Ledger {
     pub(super) is_heavy: bool,
     /// Nothing is sent any more, and everything is consumed.
     pub(super) is_ending: bool,
+    /// The number of messages that the consumer leaves in the queue. Without it, the backlog grows slowly.
+    pub(super) backlog: Option<u64>,
+    /// Refusals that the producer has got.
+    pub(super) refused: u64,
     confirmed: BTreeSet<u64>,
+    /// The confirmed messages outside XA branches that the consumer has not seen.
+    undelivered: BTreeSet<u64>,
     /// The messages of XA branches. Those that are `confirmed` are to commit.
     branches: BTreeSet<u64>,
     rolled_back: BTreeSet<u64>,
@@ -49,6 +55,16 @@ impl Ledger {
         self.confirmed.len() as u64
     }
 
+    /// The number of confirmed messages that the consumer should take now.
+    pub(super) fn surplus(&self) -> Option<u64> {
+        Some((self.undelivered.len() as u64).saturating_sub(self.backlog?))
+    }
+
+    fn note_confirmed(&mut self, numbers: &[u64]) {
+        self.confirmed.extend(numbers);
+        self.undelivered.extend(numbers.iter().filter(|number| !self.delivered.contains_key(number)));
+    }
+
     fn note_delivery(
         &mut self,
         delivery: &Delivery,
@@ -59,6 +75,7 @@ impl Ledger {
         let before = self.delivered.get(&number).copied();
         self.delivered.insert(number, generation.max(before.unwrap_or(0)));
         self.deliveries += 1;
+        self.undelivered.remove(&number);
         let fault = match self.done.get(&number) {
             _ if self.branches.contains(&number) && !self.confirmed.contains(&number) => {
                 "comes without a commit"
@@ -229,8 +246,12 @@ impl Session {
         }
         if let Some(consumer) = self.consumer.filter(|_| self.limits.1 != u64::MAX) {
             // The consumer is a little slower than the producer, so that there is a backlog.
-            self.limits.1 =
-                if ledger.is_ending { u64::MAX } else { self.taken.len() as u64 + random.below(2) };
+            self.limits.1 = if ledger.is_ending {
+                u64::MAX
+            } else {
+                self.taken.len() as u64
+                    + ledger.surplus().map_or_else(|| random.below(2), |surplus| surplus.min(100))
+            };
             commands.push(Command::Credit { consumer, limit: self.limits.1, drain: false });
             self.active_at = now;
         }
@@ -253,11 +274,7 @@ impl Leader {
             if to == conn { &mut effects } else { &mut *for_guests }.extend(ready);
         });
         let numbers = |all: &[u64], first: u64, last: u64| {
-            all.iter()
-                .zip(0..)
-                .filter(|(_, tag)| (first..=last).contains(tag))
-                .map(|(number, _)| *number)
-                .collect::<Vec<_>>()
+            (first..=last).filter_map(|tag| all.get(usize::try_from(tag).ok()?).copied()).collect::<Vec<_>>()
         };
         for effect in effects {
             match effect {
@@ -267,8 +284,9 @@ impl Leader {
                 Effect::ProducerCredit { limit, .. } => session.limits.0 = limit,
                 Effect::ConsumerOpened { consumer, .. } => session.consumer = Some(consumer),
                 Effect::Published { first, last, outcome: Publication::Accepted, .. } => {
-                    ledger.confirmed.extend(numbers(&session.sent, first, last));
+                    ledger.note_confirmed(&numbers(&session.sent, first, last));
                 }
+                Effect::Published { outcome: Publication::Refused(_), .. } => ledger.refused += 1,
                 Effect::Settled { first, last, .. } => {
                     ledger.done.extend(
                         numbers(&session.taken, first, last).into_iter().map(|number| (number, generation)),

@@ -1,27 +1,30 @@
 //! One machine of a site: its disk, and its process in each role.
 
 use super::clients::Session;
+use super::fetch::Fetch;
+use super::hardware::Hardware;
 use crate::broker::Config;
 use crate::broker::Sabotage;
 use crate::check::Violation;
-use crate::cluster::store_state;
 use crate::faults::after_death;
 use crate::random::Random;
 use crate::run::Plan;
 use crate::world::Tally;
 use bytes::Bytes;
-use postroad_cluster::{Fault, Group, MemberId, Packet, Sites, Vote};
-use postroad_durable::member::{StateCopy, StateError, StoredEntries};
+use postroad_cluster::{Fault, Group, MemberId, Packet, Sites};
+use postroad_durable::member::{RetentionLimits, StoredEntries, Transfer};
 use postroad_durable::{DurableEngine, DurableError, OpenedFollower, Reading, Setup, read_messages};
 use postroad_engine::{Effect, Engine, Now, Wanted};
-use postroad_journal::{BatchWriter, Checkpoint, Keeper, MemDisk, Options, Reader, Work};
+use postroad_journal::{
+    BatchWriter, Checkpoint, Disk, Keeper, MemDisk, Options, ReadInProgress, Reader, Work,
+};
 use postroad_model::compatibility::Compatibility;
 use postroad_model::settings::BrokerSettings;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Bytes of the journal that are kept for a standby. A long outage exceeds them.
-const RETAINED: u64 = 8 << 20;
+/// The journal that is kept for members that lag. A long outage exceeds it.
+const RETAINED: RetentionLimits = RetentionLimits { most: 8 << 20, keep_free: 0 };
 /// Bytes of one batch of old entries.
 const BATCH: usize = 100_000;
 /// Milliseconds that a hand-over may take.
@@ -40,6 +43,12 @@ pub(super) struct Program {
     pub(super) level: u8,
     /// Bytes between checkpoints.
     pub(super) checkpoint_every: u64,
+    pub(super) priority: u8,
+    pub(super) sabotage: Sabotage,
+    /// In milliseconds.
+    pub(super) failure_timeout: u64,
+    /// Bytes of entries that stay in memory for members that lag, if not the usual number.
+    pub(super) log_cache: Option<usize>,
 }
 
 impl Program {
@@ -48,11 +57,15 @@ impl Program {
             compatibility: plan.profile.compatibility,
             level: postroad_durable::LEVEL,
             checkpoint_every: 600_000,
+            priority: 0,
+            sabotage: plan.sabotage,
+            failure_timeout: 1_000,
+            log_cache: None,
         }
     }
 
     pub(super) fn setup(self, now: u64, seed: u64) -> Setup {
-        let Self { compatibility, level, checkpoint_every } = self;
+        let Self { compatibility, level, checkpoint_every, .. } = self;
         let settings = BrokerSettings {
             name: "sim".into(),
             auto_create_queues: vec![">".into()],
@@ -85,8 +98,7 @@ pub(crate) fn keep(keeper: &mut Keeper) -> Result<Vec<Checkpoint>, DurableError>
 pub(super) enum Role {
     /// It has an empty folder, and asks to join.
     Joins,
-    /// It waits for the state: its vote, the machine that has told it to, and the copy that a leader has made in a term.
-    Fetches(Vote, usize, Option<(u64, Box<StateCopy>)>),
+    Fetches(Box<Fetch>),
     Down,
     Follows(Box<OpenedFollower>),
     Leads(Box<Leader>),
@@ -103,9 +115,9 @@ pub(super) struct Leader {
     pub(super) session: Session,
     /// The effects for other connections than the session's.
     pub(super) for_guests: Vec<Effect>,
-    stored: BTreeMap<MemberId, StoredEntries>,
+    hanging_read: Option<ReadInProgress>,
     /// It hands over, at most until this time.
-    resigns_at: Option<u64>,
+    pub(super) resigns_at: Option<u64>,
 }
 
 #[derive(Debug)]
@@ -117,6 +129,11 @@ pub(super) struct Machine {
     pub(super) stored_as: Option<MemberId>,
     pub(super) role: Role,
     pub(super) disk: MemDisk,
+    pub(super) hardware: Hardware,
+    /// The number of starts of its process.
+    pub(super) starts: u64,
+    /// Where the next old entries for each member lie.
+    stored: BTreeMap<MemberId, StoredEntries>,
     /// The generation of its data, as of its last start.
     pub(super) generation: u64,
     /// The generation that it follows no more.
@@ -135,6 +152,9 @@ impl Machine {
             stored_as: None,
             role: Role::Joins,
             disk: MemDisk::new(),
+            hardware: Hardware::default(),
+            starts: 0,
+            stored: BTreeMap::new(),
             generation: 0,
             frozen: None,
             paused_until: 0,
@@ -161,8 +181,21 @@ impl Machine {
     }
 
     pub(super) fn start(&mut self, now: u64, seed: u64) -> Result<(), Violation> {
+        let disk: Arc<dyn Disk> = Arc::new(self.disk.clone());
+        let interrupted = Transfer::interrupted(&disk, &self.program.setup(now, seed));
+        if let Some(transfer) = interrupted.map_err(|error| Violation::new("recovery", error.to_string()))? {
+            self.role = Fetch::role(transfer, 0);
+            return Ok(());
+        }
         let opened = self.read(now, seed)?.retaining(RETAINED).follow(now);
-        let opened = opened.map_err(|error| Violation::new("recovery", error.to_string()))?;
+        let mut opened = opened.map_err(|error| Violation::new("recovery", error.to_string()))?;
+        opened.follower.set_priority(self.program.priority);
+        let group = opened.follower.group_mut();
+        group.set_failure_timeout(self.program.failure_timeout);
+        self.program.log_cache.into_iter().for_each(|bytes| group.set_cache(bytes));
+        self.hardware.abandon_sync();
+        self.stored.clear();
+        self.starts += 1;
         self.generation = opened.follower.engine().generation();
         self.role = Role::Follows(Box::new(opened));
         Ok(())
@@ -189,6 +222,8 @@ impl Machine {
     }
 
     pub(super) fn may_tell(&self, now: u64) -> bool {
+        let is_overlong = self.program.sabotage == Sabotage::OwnTimeoutLease;
+        let now = if is_overlong { now.saturating_sub(self.program.failure_timeout) } else { now };
         matches!(&self.role, Role::Leads(leader) if leader.engine.may_tell(now))
     }
 
@@ -223,9 +258,10 @@ impl Machine {
         syncs: bool,
         tally: &mut Tally,
     ) -> Result<(), DurableError> {
+        self.backfill(tally)?;
         let is_frozen = self.is_frozen();
         let opened = match &mut self.role {
-            Role::Leads(leader) => return leader.turn(now, sites, syncs, tally),
+            Role::Leads(leader) => return leader.turn(now, sites, syncs, &mut self.hardware),
             Role::Follows(opened) => opened,
             _ => return Ok(()),
         };
@@ -236,8 +272,8 @@ impl Machine {
         }
         follower.flush()?;
         writer.write(follower.take_batch().as_slice())?;
-        if syncs {
-            follower.became_durable(writer.sync()?)?;
+        if syncs && let Some(synced) = self.hardware.sync(now, writer)? {
+            follower.became_durable(synced)?;
             for checkpoint in keep(keeper)? {
                 follower.checkpointed(checkpoint).expect("the journal has just completed it");
             }
@@ -250,7 +286,6 @@ impl Machine {
             let mut engine = follower.lead(&self.program.setup(now, 0).broker, clocks(now).wall);
             let session = Session::open(&mut engine, now);
             engine.flush()?;
-            let stored = BTreeMap::new();
             self.role = Role::Leads(Box::new(Leader {
                 engine,
                 writer,
@@ -258,65 +293,29 @@ impl Machine {
                 reader,
                 session,
                 for_guests: Vec::new(),
-                stored,
+                hanging_read: None,
                 resigns_at: None,
             }));
         }
         Ok(())
     }
 
-    /// A member that has a state of its own starts on that again.
-    pub(super) fn give_up_fetching(&mut self) {
-        if matches!(self.role, Role::Fetches(vote, ..) if vote != Vote::default()) {
-            self.role = Role::Down;
+    /// Sends members the entries that are only in the journal.
+    fn backfill(&mut self, tally: &mut Tally) -> Result<(), DurableError> {
+        let (group, reader) = match &mut self.role {
+            Role::Follows(opened) => (Some(opened.follower.group_mut()), &opened.reader),
+            Role::Leads(leader) => (leader.engine.group_mut(), &leader.reader),
+            _ => return Ok(()),
+        };
+        let Some(group) = group else { return Ok(()) };
+        while let Some(missing) = group.take_missing() {
+            let mut entries = self.stored.entry(missing.member).or_default().read(reader, &missing, BATCH)?;
+            if let (Sabotage::HollowBackfill, Some(first)) = (self.program.sabotage, entries.first_mut()) {
+                first.data.clear();
+            }
+            tally.backfills += u64::from(!entries.is_empty());
+            group.backfill(&missing, entries);
         }
-    }
-
-    /// Goes on with joining or fetching; whether the state is stored.
-    pub(super) fn fetch(&mut self, address: usize, source: &mut Self) -> Result<bool, StateError> {
-        let leader = match (&mut source.role, &self.role) {
-            (Role::Leads(leader), _) if leader.resigns_at.is_none() => leader,
-            (Role::Follows(opened), &Role::Fetches(vote, ..)) => {
-                let Some(copy) = opened.follower.copy_state(self.member) else {
-                    self.give_up_fetching();
-                    return Ok(false);
-                };
-                return self.store(copy, &opened.reader, vote).map(|()| true);
-            }
-            _ => {
-                self.give_up_fetching();
-                return Ok(false);
-            }
-        };
-        let Some(group) = leader.engine.group() else { return Ok(false) };
-        let (Some(term), safe) = (group.leading(), group.safe().min(group.on_disk())) else {
-            return Ok(false);
-        };
-        let is_known = group.members().addresses.get(&self.member) == Some(&address.to_string());
-        self.role = match std::mem::replace(&mut self.role, Role::Down) {
-            Role::Fetches(vote, _, Some((of, copy))) if of == term && copy.index() <= safe => {
-                return self.store(*copy, &leader.reader, vote).map(|()| true);
-            }
-            waits @ Role::Fetches(_, _, Some((of, _))) if of == term => waits,
-            Role::Fetches(vote, from, _) if is_known && leader.engine.flush().is_ok() => {
-                match leader.engine.copy_state() {
-                    Some(copy) => Role::Fetches(vote, from, Some((term, Box::new(copy)))),
-                    None if vote == Vote::default() => Role::Fetches(vote, from, None),
-                    None => Role::Down,
-                }
-            }
-            Role::Fetches(vote, ..) if vote != Vote::default() => Role::Down,
-            waits => leader.engine.admit(&address.to_string(), self.program.level).map_or(waits, |member| {
-                self.member = member;
-                Role::Fetches(Vote::default(), 0, None)
-            }),
-        };
-        Ok(false)
-    }
-
-    fn store(&mut self, copy: StateCopy, from: &Reader, vote: Vote) -> Result<(), StateError> {
-        store_state(&self.disk, &self.program.setup(0, self.member), self.member, vote, copy, from)?;
-        (self.stored_as, self.role) = (Some(self.member), Role::Down);
         Ok(())
     }
 
@@ -339,12 +338,20 @@ impl Machine {
 }
 
 impl Leader {
-    fn turn(&mut self, now: u64, sites: Sites, syncs: bool, tally: &mut Tally) -> Result<(), DurableError> {
-        let Self { engine, writer, keeper, reader, stored, resigns_at, .. } = self;
+    fn turn(
+        &mut self,
+        now: u64,
+        sites: Sites,
+        syncs: bool,
+        hardware: &mut Hardware,
+    ) -> Result<(), DurableError> {
+        let Self { engine, writer, keeper, reader, hanging_read, resigns_at, .. } = self;
+        *hanging_read =
+            hardware.reads_hang.then(|| hanging_read.take().unwrap_or_else(|| reader.start_read()));
         if resigns_at.is_none() {
             while engine.run(clocks(now), 10) {}
             engine.flush()?;
-            let wanted = engine.take_loads();
+            let wanted = if hardware.reads_hang { Vec::new() } else { engine.take_loads() };
             if !wanted.is_empty() {
                 engine.loaded(clocks(now), read_messages(reader, &wanted));
             }
@@ -353,17 +360,12 @@ impl Leader {
         engine.tick(now);
         engine.attend()?;
         writer.write(engine.take_batch().as_slice())?;
-        if syncs {
-            engine.became_durable(writer.sync()?);
+        if syncs && let Some(synced) = hardware.sync(now, writer)? {
+            engine.became_durable(synced);
             for checkpoint in keep(keeper)? {
                 engine.checkpointed(checkpoint).expect("the journal has just completed it");
             }
             engine.space()?;
-        }
-        while let Some(missing) = engine.take_missing() {
-            let entries = stored.entry(missing.member).or_default().read(reader, &missing, BATCH)?;
-            tally.backfills += u64::from(!entries.is_empty());
-            engine.backfill(&missing, entries);
         }
         if let Some(successor) = engine.group().and_then(Group::successor).filter(|_| resigns_at.is_none()) {
             *resigns_at = engine.hand_over(Some(successor)).ok().map(|_| now + HAND_OVER_MS);

@@ -11,11 +11,14 @@
 //! - **same**, **back**: when the faults are over, the members of one site vote, and all members have the same state.
 //!
 //! This file moves time and packets, and plays the server's part between the members. `machine` is one process with its disk, `clients`
-//! has the workload and its ledger, and `operator` the switches and the faults.
+//! has the workload and its ledger, and `operator` the switches and the faults. `maintenance` runs one site on slow `hardware`.
 
 mod clients;
+mod fetch;
+mod hardware;
 pub(crate) mod hosted;
 mod machine;
+pub mod maintenance;
 mod operator;
 #[cfg(test)]
 mod tests;
@@ -28,8 +31,9 @@ use crate::world::Tally;
 use bytes::Bytes;
 use clients::Ledger;
 use machine::{Machine, Program, Role};
-use postroad_cluster::{Fault, Group, MemberId, Packet, Replication, Sites, TICK_MS, Vote};
+use postroad_cluster::{Fault, Group, MemberId, Packet, Replication, Sites, TICK_MS};
 use postroad_durable::DurableError;
+use postroad_durable::member::Transfer;
 use std::collections::{BTreeMap, VecDeque};
 
 const SITES: [&str; 2] = ["east", "west"];
@@ -81,11 +85,7 @@ pub fn run(plan: &Plan) -> Outcome {
         }
         world.finish()
     });
-    let World { ledger, tally, trace, .. } = world;
-    let tally = Tally { confirmed: ledger.confirmed(), delivered: ledger.deliveries, ..tally };
-    let trace = trace[trace.len().saturating_sub(plan.trace)..].to_vec();
-    let digest = tally.confirmed.rotate_left(32) ^ tally.delivered;
-    Outcome { tally, digest, violation: result.err().map(|violation| (violation, trace)) }
+    world.outcome(plan, result)
 }
 
 impl World {
@@ -108,6 +108,14 @@ impl World {
             trace: Vec::new(),
             random,
         }
+    }
+
+    fn outcome(self, plan: &Plan, result: Result<(), Violation>) -> Outcome {
+        let Self { ledger, tally, trace, .. } = self;
+        let tally = Tally { confirmed: ledger.confirmed(), delivered: ledger.deliveries, ..tally };
+        let trace = trace[trace.len().saturating_sub(plan.trace)..].to_vec();
+        let digest = tally.confirmed.rotate_left(32) ^ tally.delivered;
+        Outcome { tally, digest, violation: result.err().map(|violation| (violation, trace)) }
     }
 
     /// Ends the faults, drains the queue, and checks the members and the ledger.
@@ -146,7 +154,9 @@ impl World {
             if self.now < self.machines[at].paused_until {
                 continue;
             }
+            let hardware = &self.machines[at].hardware;
             match self.machines[at].role {
+                Role::Down if hardware.writes_hang || hardware.reads_hang => {}
                 Role::Down => self.machines[at].start(self.now, self.random.bits())?,
                 Role::Joins | Role::Fetches(..) => self.equip(at)?,
                 Role::Follows(_) | Role::Leads(_) | Role::Fenced => {}
@@ -188,7 +198,9 @@ impl World {
                 self.lines.entry((from, at)).or_default().pop_front_if(|sent| sent.due <= self.now)
             {
                 let machine = &mut self.machines[at];
-                let Some(vote) = machine.group().map(Group::vote) else { continue };
+                if machine.group().is_none() {
+                    continue;
+                }
                 let received = match machine.is_frozen() {
                     true if sent.generation > machine.generation => Err(Fault::Behind),
                     false if sent.generation == machine.generation => {
@@ -199,8 +211,10 @@ impl World {
                 match received {
                     Ok(()) => {}
                     Err(Fault::Behind) => {
+                        let Some(group) = machine.group() else { continue };
+                        let transfer = Transfer::replacing(group, machine.generation, sent.generation);
                         machine.die(&mut self.random);
-                        machine.role = Role::Fetches(vote, from, None);
+                        machine.role = fetch::Fetch::role(transfer, from);
                     }
                     Err(fault) => return Err(Violation::new("back", format!("machine {at}: {fault}"))),
                 }
@@ -259,19 +273,19 @@ impl World {
         };
         let Some(to) = known.or_else(caller).filter(|to| self.is_open(at, *to)) else { return };
         let delay = if self.machines[to].site == machine.site { self.local_delay } else { self.delay };
-        let sent = Sent {
-            due: self.now + delay,
-            from: machine.member,
-            generation: machine.generation,
-            bytes: packet.bytes(),
-        };
-        self.lines.entry((at, to)).or_default().push_back(sent);
+        let (near, far, bytes) = (&machine.hardware, &self.machines[to].hardware, packet.bytes());
+        let line = self.lines.entry((at, to)).or_default();
+        let mut due = self.now + delay + near.latency_ms.max(far.latency_ms);
+        if let Some(speed) = far.bytes_per_ms {
+            due = line.back().map_or(due, |ahead| ahead.due.max(due)) + bytes.len() as u64 / speed;
+        }
+        line.push_back(Sent { due, from: machine.member, generation: machine.generation, bytes });
     }
 
     /// A leader admits a machine, or gives it the state.
     fn equip(&mut self, at: usize) -> Result<(), Violation> {
-        let source = match self.machines[at].role {
-            Role::Fetches(vote, from, _) if vote != Vote::default() => Some(from),
+        let source = match &self.machines[at].role {
+            Role::Fetches(fetch) if !fetch.transfer.is_first() => Some(fetch.source % self.machines.len()),
             _ => self.leader(),
         };
         let source = source.filter(|source| self.is_open(at, *source) && self.is_open(*source, at));
@@ -281,8 +295,12 @@ impl World {
             self.machines[at].give_up_fetching();
             return Ok(());
         };
-        if machine.fetch(at, source).map_err(|error| Violation::new("recovery", error.to_string()))? {
+        if machine
+            .fetch(at, source, self.now)
+            .map_err(|error| Violation::new("recovery", error.to_string()))?
+        {
             machine.die(&mut self.random);
+            self.tally.snapshots += 1;
             self.note(&format!("machine {at} has fetched the state"));
         }
         Ok(())
@@ -295,12 +313,16 @@ impl World {
                 return Ok(());
             }
         }
-        let seen: Vec<_> = self
-            .machines
-            .iter()
-            .map(|it| it.group().map(|group| (group, group.end(), group.leader())))
-            .collect();
-        Err(Violation::new("back", format!("{failure}: {seen:?}")))
+        Err(Violation::new("back", format!("{failure}: {}", self.describe())))
+    }
+
+    /// The state of each member, for the text of a violation.
+    fn describe(&self) -> String {
+        let of_group =
+            |group: &Group| (group.vote(), group.end(), group.on_disk(), group.leader(), group.priority());
+        let lines =
+            self.machines.iter().map(|it| format!("{:?} {:?}", it.group().map(of_group), it.hardware));
+        format!("at {} ms\n{}", self.now, lines.collect::<Vec<_>>().join("\n"))
     }
 
     /// Whether exactly the members of one site vote, and all members answer and are nearly up to date.

@@ -51,6 +51,14 @@ fn each_rule_of_clusters_that_is_taken_away_is_found() {
 }
 
 #[test]
+fn bugs_of_the_catch_up_and_of_the_lease_are_found() {
+    for (sabotage, rule, seed) in [(Sabotage::HollowBackfill, "", 4), (Sabotage::OwnTimeoutLease, "one", 7)] {
+        let plan = Plan { seed, sabotage, operations: sites::maintenance::INCIDENT, ..NEWEST };
+        is_found(plan, 60, rule, sites::maintenance::run);
+    }
+}
+
+#[test]
 fn a_confirmation_without_the_synchronous_standby_is_found() {
     let plan = Plan { seed: 6, sabotage: Sabotage::NoStandbyWait, operations: 1_500, ..PLAN };
     is_found(plan, 60, "", sites::run);

@@ -8,8 +8,8 @@ use crate::stats::{BridgeLine, ClientLine, LinkLine};
 use postroad_api::Severity::{Bad, Warn};
 use postroad_api::StoreKind::{self, Channel, Queue};
 use postroad_api::{
-    AbsentView, Alarm, BlockedView, BrokerOverview, BudgetView, EndCount, JoinView, LinkState, StoppedView,
-    StoreCount,
+    AbsentView, Alarm, BlockedView, BrokerOverview, BudgetView, EndCount, JoinView, LinkState, MemberState,
+    StoppedView, StoreCount,
 };
 use postroad_model::id::WallMs;
 use std::net::IpAddr;
@@ -91,11 +91,20 @@ alarms! {
         recovery: format!("Site {site} has caught up, or was removed"),
         headline: Counted("standby site is", "standby sites are", "behind."),
     }
+    MemberDiskFull { view: &'a MemberView } => {
+        code: "MEMBER_DISK_FULL", severity: Bad, subject: member(view),
+        text: format!("The disk of member {} is full", view.member),
+        remedy: "Redundancy is reduced. Consume or purge a backlog, or enlarge the disk. The member then catches up by itself.",
+        recovery: format!("Member {} has disk space again, or was removed", view.member),
+        headline: Counted("member has", "members have", "a full disk."),
+    }
     MemberSilent { view: &'a MemberView } => {
         code: "MEMBER_SILENT", severity: Bad, subject: member(view),
         text: format!("Member {} at {} does not respond", view.member, view.address),
         remedy: if view.disk_full {
             "Redundancy is reduced. The member last reported a full disk: free up space on it."
+        } else if view.health.is_some_and(|health| health.state == MemberState::FetchingSnapshot) {
+            "Redundancy is reduced. The member was last fetching a snapshot, and responds again once it has stored it."
         } else {
             "Redundancy is reduced. Start or replace the member, and check its log and the leader's log."
         },
@@ -254,16 +263,30 @@ alarms! {
         headline: Fixed("XA transactions are in doubt."),
         count: transactions,
     }
-    DiskLow { free_bytes: u64 } => {
-        code: "DISK_LOW", severity: Warn, subject: Subject::ThisBroker,
-        text: "The disk is almost full",
+    MemberSlow { view: &'a MemberView, sync_ms: u64 } => {
+        code: "MEMBER_SLOW", severity: Warn, subject: member(view),
+        text: format!("The disk of member {} is slow", view.member),
+        remedy: format!("Its latest write or read has taken {} ms. Check the disk, and any limit on its throughput.", grouped(sync_ms)),
+        recovery: format!("The disk of member {} is no longer reported as slow", view.member),
+        headline: Counted("member has", "members have", "a slow disk."),
+    }
+    MemberBehind { view: &'a MemberView } => {
+        code: "MEMBER_BEHIND", severity: Warn, subject: member(view),
+        text: format!("Member {} is catching up", view.member),
+        remedy: "Redundancy is reduced: stop no other member. If its lag does not shrink, check its disk and its network.",
+        recovery: format!("Member {} is no longer catching up", view.member),
+        headline: Counted("member is", "members are", "catching up."),
+    }
+    DiskLow { follower: Option<&'a MemberView>, free_bytes: u64 } => {
+        code: "DISK_LOW", severity: Warn, subject: follower.map_or(Subject::ThisBroker, member),
+        text: format!("The disk{} is almost full", of_follower(follower)),
         remedy: format!("{} MiB are free. Consume or purge a backlog, or enlarge the disk.", grouped(free_bytes >> 20)),
-        recovery: "Disk space is no longer low",
+        recovery: format!("Disk space{} is no longer low", of_follower(follower)),
         headline: Headline::Unless(AlarmCode::DiskFull, "The disk is almost full."),
     }
-    MemoryLow { process: Option<Usage>, messages: Option<Usage> } => {
-        code: "MEMORY_LOW", severity: Warn, subject: Subject::ThisBroker,
-        text: "Memory usage is near the limit",
+    MemoryLow { follower: Option<&'a MemberView>, process: Option<Usage>, messages: Option<Usage> } => {
+        code: "MEMORY_LOW", severity: Warn, subject: follower.map_or(Subject::ThisBroker, member),
+        text: format!("Memory usage{} is near the limit", of_follower(follower)),
         remedy: [
             process.map(|usage| format!(
                 "The process is using {usage} allowed by its container, and will be killed if it exceeds the limit. Raise the \
@@ -273,7 +296,7 @@ alarms! {
                 "Messages are using {usage}. Producers are blocked at the limit: add consumers, or raise [limits] memory."
             )),
         ].into_iter().flatten().collect::<Vec<_>>().join(" "),
-        recovery: "Memory is no longer low",
+        recovery: format!("Memory{} is no longer low", of_follower(follower)),
         headline: Fixed("Memory usage is near the limit."),
     }
     BudgetLow { budget: &'a BudgetView } => {
@@ -383,6 +406,10 @@ impl std::fmt::Display for Usage {
 
 fn member(view: &MemberView) -> Subject {
     Subject::Member(view.member.to_string())
+}
+
+fn of_follower(follower: Option<&MemberView>) -> String {
+    follower.map(|view| format!(" of member {}", view.member)).unwrap_or_default()
 }
 
 fn destination(store: &StoreCount) -> Subject {

@@ -4,7 +4,7 @@ use super::catalog::{Standby, Usage};
 use super::{ActiveAlarm, Condition};
 use crate::cluster::MemberView;
 use crate::stats::{BridgeLine, ClientLine, LinkLine, StoreLine, Table};
-use postroad_api::{SiteView, StatusView, StoreKind};
+use postroad_api::{MachineView, MemberState, SiteView, StatusView, StoreKind};
 use postroad_model::id::WallMs;
 
 /// Milliseconds that a link, bridge, join or member may be interrupted before that is an alarm.
@@ -89,18 +89,11 @@ impl Found {
         if status.disk_full {
             self.raise(Condition::DiskFull);
         }
-        let machine = table.machine.unwrap_or_default();
-        if let Some(free_bytes) = machine.disk_free_bytes.filter(|free| *free < machine.disk_low_bytes) {
-            self.raise(Condition::DiskLow { free_bytes });
-        }
-        let near = |(used, limit): (u64, u64)| {
-            (used > limit / 100 * MEMORY_PERCENT).then_some(Usage { used, limit })
-        };
-        let process = machine.memory_bytes.zip(machine.memory_limit_bytes).and_then(near);
-        let messages = near((status.message_memory, status.message_memory_limit));
-        if process.is_some() || messages.is_some() {
-            self.raise(Condition::MemoryLow { process, messages });
-        }
+        self.machine(
+            None,
+            table.machine.unwrap_or_default(),
+            Some((status.message_memory, status.message_memory_limit)),
+        );
         for budget in status.budgets.iter().filter(|it| it.is_low() && it.name != MESSAGE_MEMORY) {
             self.raise(Condition::BudgetLow { budget });
         }
@@ -113,7 +106,46 @@ impl Found {
         }
     }
 
+    /// The disk and memory of this process or of a follower. `messages` is the memory for messages, and its limit.
+    fn machine(&mut self, follower: Option<&MemberView>, machine: MachineView, messages: Option<(u64, u64)>) {
+        if let Some(free_bytes) = machine.disk_free_bytes.filter(|free| *free < machine.disk_low_bytes) {
+            self.raise(Condition::DiskLow { follower, free_bytes });
+        }
+        let near = |(used, limit): (u64, u64)| {
+            (used > limit / 100 * MEMORY_PERCENT).then_some(Usage { used, limit })
+        };
+        let process = machine.memory_bytes.zip(machine.memory_limit_bytes).and_then(near);
+        let messages = messages.and_then(near);
+        if process.is_some() || messages.is_some() {
+            self.raise(Condition::MemoryLow { follower, process, messages });
+        }
+    }
+
+    fn health(&mut self, view: &MemberView) {
+        let is_follower = view.role != "leader";
+        if is_follower && view.disk_full {
+            self.raise(Condition::MemberDiskFull { view });
+        }
+        let Some(health) = view.health.filter(|health| health.state != MemberState::Unreachable) else {
+            return;
+        };
+        if is_follower {
+            self.machine(Some(view), health.machine, None);
+        }
+        if !view.disk_full {
+            self.raise_after(
+                crate::cluster::SLOW_FOR_MS,
+                self.ago(health.slow_for_ms),
+                Condition::MemberSlow { view, sync_ms: health.sync_ms },
+            );
+        }
+        if view.role == "voter" && view.reached {
+            self.raise_after(STILL, self.ago(health.lag_ms), Condition::MemberBehind { view });
+        }
+    }
+
     fn member(&mut self, view: &MemberView) {
+        self.health(view);
         self.raise_after(PATIENCE, self.ago(view.silent_ms), Condition::MemberSilent { view });
         if let Some(damage) = &view.concerns.damage {
             self.raise(Condition::MemberDamaged { view, damage });
