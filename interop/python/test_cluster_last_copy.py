@@ -48,14 +48,14 @@ def test_a_damaged_member_is_salvaged_as_a_single_broker(make_cluster):
     assert [message.body for message in last.start().connect().receiver("q", credit=5).take(2)] == ["first", "third"]
 
 
-def test_a_member_that_needs_the_whole_state_gets_it_from_one_that_cannot_lead_without_it(make_cluster):
+def test_a_member_that_is_far_behind_catches_up_from_one_that_cannot_lead_without_it(make_cluster):
     cluster = make_cluster()
     leader = cluster.leader()
     behind, other = cluster.followers()
     leader.queues("q")
     behind.kill()
     sender = leader.connect().sender("q")
-    # More than a member keeps of the log.
+    # More than a member keeps of the log in memory.
     for _ in range(70):
         sender.send(bytes(1 << 20), durable=True)
     leader.kill()

@@ -149,10 +149,11 @@ def test_the_secret_on_an_old_disk_is_refused_after_a_rotation(c):
 
 
 @pytest.mark.parametrize("is_member", [False, True])
-def test_an_anonymous_call_as_a_member_has_a_lasting_effect_only_on_a_broker_that_is_configured_as_one(secured, is_member):
+def test_an_anonymous_call_as_a_member_has_an_effect_only_on_a_broker_that_is_configured_as_one(secured, is_member):
     broker = secured(start=False)
     broker.configure(users() + ('[cluster]\nsite = "east"\n' if is_member else ""))
     broker.start()
     info = {"address": "http://127.0.0.1:1", "version": "0.5.0", "formats": [1, 1], "secure": True}
     assert status_of(broker, "/cluster/packets", {"postroad-info": json.dumps(info)}) == 400
     assert broker.api.must("GET", "status").get("is_lost_member", False) == is_member
+    assert (broker.cli("send", "DLQ", "x").returncode != 0) == is_member

@@ -84,6 +84,40 @@ def test_members_are_upgraded_one_by_one_under_load(make_broker, machines):
     proves("MEM-5", "MEM-6")
 
 
+if BEFORE_VERSION == "0.5":
+
+    def test_an_upgrade_is_rolled_back_under_load_and_each_member_catches_up_from_the_other_release(make_broker):
+        def make_member(words):
+            member = make_broker(arguments=words, start=False)
+            member.program = BEFORE
+            return member.start()
+
+        c = Cluster(make_member)
+        c.leader().queues("q", "bulk", publisher_dedupe="message-id")
+        producer = Producer(c.members)
+        producer.start()
+        try:
+            for program, member in itertools.product((BINARY, BEFORE), c.members):
+                assert member.cli("member", "can-stop", member.api.root, "--wait", "50s").returncode == 0
+                assert member.stop() == 0
+                producer.await_more()
+                if member is c.members[0]:
+                    # More than a leader has in memory.
+                    sender = c.leader().connect().sender("bulk")
+                    for _ in range(70):
+                        sender.send(bytes(1 << 20), durable=True)
+                member.program = program
+                member.start()
+            producer.await_more()
+        finally:
+            producer.ends.set()
+            producer.join()
+        c.hand_over(c.members[0])
+        depth = c.leader().depth("q", "queues")
+        assert (depth - producer.confirmed, c.leader().depth("bulk", "queues")) in ((0, 140), (1, 140))
+        assert [int(body.strip()) for body in c.leader().connect().receiver("q").accept(depth)] == list(range(depth))
+
+
 if BEFORE_VERSION == "0.4":
 
     def test_queued_subscriptions_that_an_older_member_would_misread_wait_for_its_upgrade(make_broker, machines):
