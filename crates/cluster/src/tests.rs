@@ -629,6 +629,23 @@ fn a_full_leader_hands_over_only_to_a_majority_with_room() {
 }
 
 #[test]
+fn a_follower_that_was_cut_off_is_not_ready_before_it_has_caught_up() {
+    let mut world = World::new(1, Sabotage::Nothing);
+    world.calm(100);
+    let [_, follower, _] = world.roles();
+    assert!(world.group(follower).is_ready());
+    for _ in 0..100 {
+        world.wires.retain(|(_, _, packet)| packet.to != follower);
+        world.calm(1);
+    }
+    for hangs in [true, false] {
+        world.nodes.get_mut(&follower).unwrap().as_mut().unwrap().hangs = hangs;
+        world.calm(30);
+        assert_eq!(world.group(follower).is_ready(), !hangs);
+    }
+}
+
+#[test]
 fn nothing_piles_up_at_a_follower_whose_disk_hangs() {
     let mut world = World::new(1, Sabotage::Nothing);
     world.calm(100);

@@ -71,7 +71,7 @@ impl Reader {
         &self.segments
     }
 
-    /// Makes several attempts count as one read.
+    /// Marks the start of a read. A simulator keeps the result for a read that hangs.
     #[must_use]
     pub fn start_read(&self) -> ReadInProgress {
         ReadInProgress::start(&self.segments)

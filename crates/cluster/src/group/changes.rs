@@ -60,7 +60,7 @@ impl Group {
 
     /// Whether a member has answered a packet that was sent after this time.
     pub(super) fn has_answered_since(&self, member: MemberId, time: u64) -> bool {
-        self.answers.get(&member).is_some_and(|answer| answer.heard > Some(time))
+        self.peers.get(&member).is_some_and(|peer| peer.contact.heard > time)
     }
 
     /// Milliseconds since a member's last answer to this leader, or since the election.
@@ -189,9 +189,7 @@ impl Group {
             || self.answers.get(&member).is_some_and(|answer| self.now < answer.came + PROMISE_MS)
     }
 
-    /// Whether another member responds to this leader, and has nearly all that is safe.
-    #[must_use]
-    pub fn is_up_to_date(&self, member: MemberId) -> bool {
+    pub(super) fn is_up_to_date(&self, member: MemberId) -> bool {
         let has = self.matched(member);
         let keeps_up = self.health_of(member).is_none_or(|health| health.lag_ms.is_none());
         self.is_reached(member)

@@ -45,8 +45,6 @@ const HANDED_OVER: &[u8] = b"CampaignTransfer";
 /// The answers of another member to this leader. Times are by the leader's clock.
 #[derive(Clone, Copy, Debug, Default)]
 struct Answer {
-    /// When the latest packet was sent that it has answered.
-    heard: Option<u64>,
     /// When its latest answer came.
     came: u64,
     /// Since when its answers come without a gap.
@@ -270,7 +268,7 @@ impl Group {
         let content = Content::read(from, bytes)?;
         self.note_packet(from, &content);
         let Content { to, sent, heard, end, safe, priority, text, facts, terms, room, report } = content;
-        let answer = Answer { heard, came: now, since: now, safe, priority, facts, room };
+        let answer = Answer { came: now, since: now, safe, priority, facts, room };
         let message = match text {
             _ if self.members.has_left(self.me) => return Err(Fault::Removed),
             _ if to != self.me => return Ok(()),
@@ -292,7 +290,7 @@ impl Group {
             Text::Behind { .. } => return Ok(()),
             Text::Receiving(term) => {
                 if self.leading() == Some(term) {
-                    self.note_answer(from, answer, report.as_ref());
+                    self.note_answer(from, answer, heard, report.as_ref());
                 }
                 return Ok(());
             }
@@ -322,7 +320,7 @@ impl Group {
                     "an acknowledgement for entries that were never sent".to_owned(),
                 ));
             }
-            self.note_answer(from, answer, report.as_ref());
+            self.note_answer(from, answer, heard, report.as_ref());
             self.find_place(from, end, safe);
             if kind == MessageType::MsgHeartbeatResponse {
                 self.probe_behind(from, end);
@@ -370,16 +368,16 @@ impl Group {
     }
 
     /// A member has answered this leader, so it counts for the majority without which a leader resigns.
-    fn note_answer(&mut self, from: MemberId, answer: Answer, report: Option<&Report>) {
+    fn note_answer(&mut self, from: MemberId, answer: Answer, heard: Option<u64>, report: Option<&Report>) {
         let peer = self.peers.entry(from).or_default();
-        peer.contact.note(self.now, answer.heard, report);
+        peer.contact.note(self.now, heard, report);
         if report.is_some_and(|it| it.health.is_stalled()) || peer.health.is_some_and(|it| it.lacks_space) {
             // It keeps its promise, but stores nothing.
             return;
         }
         let before = self.answers.get(&from).filter(|before| self.now < before.came + PROMISE_MS);
-        let (since, known) = before.map_or((answer.since, None), |before| (before.since, before.heard));
-        self.answers.insert(from, Answer { heard: answer.heard.max(known), since, ..answer });
+        let since = before.map_or(answer.since, |before| before.since);
+        self.answers.insert(from, Answer { since, ..answer });
         if let Some(progress) = self.node.raft.mut_prs().get_mut(from) {
             progress.recent_active = true;
         }

@@ -24,9 +24,9 @@ impl Group {
         if message.get_msg_type() != MessageType::MsgAppend || message.entries.is_empty() || !is_probed() {
             return false;
         }
-        let heard = self.answers.get(&message.to).and_then(|answer| answer.heard);
         let repeats = self.probes.get(&message.to).is_some_and(|probe| {
-            (probe.term, probe.index) == (message.term, message.index) && heard <= Some(probe.sent)
+            (probe.term, probe.index) == (message.term, message.index)
+                && !self.has_answered_since(message.to, probe.sent)
         });
         if !repeats {
             self.probes

@@ -25,6 +25,8 @@ pub(super) struct Vitals {
     read: Option<(u64, u64)>,
     /// An entry that this member must reach, and when the leader had committed it.
     target: Option<(u64, u64)>,
+    /// The time of the latest news from a leader.
+    informed_at: u64,
     behind_since: Option<u64>,
 }
 
@@ -122,6 +124,11 @@ impl Group {
 
     /// The leader had committed this entry at this time.
     pub(super) fn note_committed(&mut self, index: u64, at: u64) {
+        if at > std::mem::replace(&mut self.vitals.informed_at, at) + 2 * self.timing.timeout_ms() {
+            // After a partition or a pause, it may have missed anything.
+            self.vitals.behind_since.get_or_insert(at);
+            self.vitals.target = None;
+        }
         self.vitals.target.get_or_insert((index, at));
         self.measure_health();
     }

@@ -96,7 +96,7 @@ pub(super) struct Contact {
     /// It votes for nobody before this time.
     bound_until: u64,
     /// When the latest packet was sent that it has answered.
-    heard: u64,
+    pub(super) heard: u64,
     /// The start of the current window, and the shortest round trip in it.
     window: Option<(u64, u64)>,
     round_trip_ms: u64,
@@ -110,7 +110,8 @@ impl Contact {
         let promise = report.map_or(0, |report| report.promised_ms).clamp(PROMISE_MS, LONGEST_MS);
         // The margin allows for clocks that run at different speeds.
         self.bound_until = self.bound_until.max(sent + promise / 11 * 10);
-        if std::mem::replace(&mut self.heard, sent) < sent {
+        if self.heard < sent {
+            self.heard = sent;
             let (start, shortest) = self.window.get_or_insert((now, u64::MAX));
             *shortest = (now - sent).min(*shortest);
             if now >= *start + WINDOW_MS {

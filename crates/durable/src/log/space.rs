@@ -318,9 +318,9 @@ impl Log {
         self.journal.measure_free_space()
     }
 
-    /// Whether publishers are refused for lack of space, here or at other members.
+    /// Whether publishers are refused for lack of space on this disk.
     pub(super) fn refuses_publishers(&self) -> bool {
-        self.space.pressure == Pressure::Full || self.is_full() || self.space.exceeded.is_some()
+        self.space.reserve.releases_spare || self.is_full() || self.space.exceeded.is_some()
     }
 
     /// The number of segments that a checkpoint would free now.

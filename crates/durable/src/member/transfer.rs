@@ -33,7 +33,14 @@ impl Room {
     /// Whether a snapshot of this size fits, at worst in place of the journal.
     #[must_use]
     pub const fn holds(self, bytes: u64) -> bool {
-        bytes <= self.free || self.needed(bytes, TO_START) <= self.free.saturating_add(self.journal)
+        bytes <= self.free || self.needs_erasure(bytes)
+    }
+
+    /// Whether a snapshot of this size fits only in place of the journal.
+    #[must_use]
+    pub const fn needs_erasure(self, bytes: u64) -> bool {
+        self.needed(bytes, 1) > self.free
+            && self.needed(bytes, TO_START) <= self.free.saturating_add(self.journal)
     }
 
     pub(crate) const fn holds_with_reserve(self, bytes: u64) -> bool {
@@ -146,7 +153,7 @@ impl Transfer {
     ) -> Result<StateWriter, StateError> {
         let room = Self::room(disk.as_ref(), setup)?;
         match self.journal {
-            OldJournal::Kept if bytes.is_none_or(|bytes| room.needed(bytes, 1) <= room.free) => {}
+            OldJournal::Kept if !bytes.is_some_and(|bytes| room.needs_erasure(bytes)) => {}
             OldJournal::Kept | OldJournal::InTheWay => {
                 erase(disk.as_ref(), Some(&encoded(self)))?;
                 self.journal = OldJournal::Erased;

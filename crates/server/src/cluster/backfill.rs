@@ -54,7 +54,7 @@ impl Backfills {
             StoredEntries::default()
         });
         let (reader, leader) = (self.reader.clone(), self.leader.clone());
-        tokio::task::spawn_blocking(move || {
+        crate::tasks::detach("backfill", move || {
             let (mut read, mut retries) = (stored.read(&reader, &missing, BATCH), 0..RETRIES);
             while matches!(read, Err(Error::Io { .. })) && retries.next().is_some() && !leader.is_closed() {
                 std::thread::sleep(RETRY);

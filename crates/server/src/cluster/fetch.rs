@@ -47,7 +47,7 @@ pub(crate) fn interrupted(config: &Config) -> Result<Option<Transfer>, StorageEr
         .map_err(|error| refused(&config.data_dir, error))
 }
 
-/// Replaces this member's data with a snapshot, and turns clients away meanwhile. If that fails, the old data is still there.
+/// Replaces this member's data with a snapshot, and turns clients away meanwhile. It returns `Ok` with the new data or the old.
 pub(crate) async fn replace(config: &Config, bound: &[Bound], transfer: Transfer) -> Result<(), ServeError> {
     let certificates = Certificates::watched(&config.tls)?;
     tracing::warn!(from = transfer.sources.first(), "this member is too far behind and fetches a snapshot");
@@ -125,6 +125,11 @@ async fn attempt(
         Err(error) => return Ok(Fetched::Later(error)),
     };
     let size = answer.headers().get(SIZE).and_then(|size| size.to_str().ok()?.parse().ok());
+    let mut body = std::pin::pin!(Body::new(answer).into_data_stream().peekable());
+    // Nothing is discarded for a sender that hangs.
+    if !matches!(tokio::time::timeout(SILENCE, body.as_mut().peek()).await, Ok(Some(Ok(_)))) {
+        return Ok(Fetched::Later("the snapshot did not begin to arrive".to_owned()));
+    }
     let mut writer = transfer.begin(Arc::clone(disk), &setup, size)?;
     if transfer.discarded() != receiver.discarded {
         tracing::warn!(
@@ -132,7 +137,7 @@ async fn attempt(
             "discarded this member's outdated data to make room: it does not vote until it has the snapshot"
         );
     }
-    let (mut body, mut buffer) = (Body::new(answer).into_data_stream(), BytesMut::new());
+    let mut buffer = BytesMut::new();
     while let Ok(Some(bytes)) = tokio::time::timeout(SILENCE, body.next()).await {
         match bytes {
             Ok(bytes) => buffer.extend_from_slice(&bytes),

@@ -6,7 +6,7 @@ use crate::cluster::damage::{Lacking, Spares};
 use crate::cluster::requests::{Change, Changed, Requests};
 use crate::cluster::takeover::{Candidate, Step};
 use crate::cluster::transport::Transport;
-use crate::cluster::{Amendment, Common, NoSpace, Receiver, health, sites};
+use crate::cluster::{Amendment, Common, Postponed, Receiver, health, sites};
 use crate::engine_loop::EngineLoopError;
 use crate::handoff::mailbox::EffectSender;
 use bytes::Bytes;
@@ -37,7 +37,7 @@ pub(crate) enum FromMember {
     /// Change the members, or their leader.
     Change(Change, Changed),
     /// A member needs the whole state.
-    Copy(MemberId, Box<Receiver>, oneshot::Sender<Result<StateCopy, NoSpace>>),
+    Copy(MemberId, Box<Receiver>, oneshot::Sender<Result<StateCopy, Postponed>>),
     /// The same at a member that has not begun to lead.
     Applied(MemberId, Box<Receiver>, oneshot::Sender<(StateCopy, postroad_journal::Reader)>),
     /// Change what the members have in common. The answer comes when a majority has the change.
@@ -116,7 +116,7 @@ pub(crate) struct LeaderTasks {
     transport: Transport,
     next_tick: u64,
     /// Copies of the state that wait until all that they hold is safe.
-    copies: Vec<(StateCopy, oneshot::Sender<Result<StateCopy, NoSpace>>)>,
+    copies: Vec<(StateCopy, oneshot::Sender<Result<StateCopy, Postponed>>)>,
     known: BTreeMap<MemberId, String>,
     /// The level of the records, as of the last turn.
     level: Option<u8>,

@@ -52,7 +52,7 @@ pub(crate) use requests::Change;
 pub(crate) use roles::Node;
 pub(crate) use rollout::Fingerprint;
 pub(crate) use secrets::Secrets;
-pub(crate) use state::{NoSpace, Receiver, SIZE, STATE, send_state};
+pub(crate) use state::{Postponed, Receiver, SIZE, STATE, send_state};
 pub(crate) use transport::{PACKETS, TWIN, Transport};
 
 use postroad_cluster::Fault;

@@ -1,13 +1,15 @@
 //! The whole state on its way from the leader to a member: pieces, each behind its kind (1 byte) and its length (4 bytes, little-endian).
 
 use crate::cluster::MemberGate;
-use crate::engine_loop::loader::read_with_retries;
+use crate::engine_loop::loader::PatientReader;
 use axum::http::{HeaderMap, HeaderName};
 use bytes::{Buf, Bytes, BytesMut};
 use postroad_cluster::{Group, Health, MemberId, Resources};
 use postroad_durable::member::{Room, StateCopy, StateError};
 use postroad_journal::Reader;
 use serde::{Deserialize, Serialize};
+use std::cell::Cell;
+use std::time::{Duration, Instant};
 use tokio::sync::mpsc;
 
 /// The path at which a leader hands out its state.
@@ -16,6 +18,8 @@ pub(crate) const STATE: &str = "/cluster/state";
 const RECORDS: u8 = 0;
 /// The kind of the last piece, which has the member's identity.
 pub(super) const END: u8 = 1;
+/// While a read is retried, an empty piece is sent this often, so that the receiver goes on waiting.
+const KEEP_ALIVE: Duration = Duration::from_secs(2);
 /// The header of the request with a [`Receiver`], as JSON.
 pub(super) const RECEIVER: HeaderName = HeaderName::from_static("postroad-receiver");
 /// The header of the response with the estimated size of the snapshot.
@@ -35,10 +39,15 @@ pub(crate) struct Receiver {
     pub(super) resources: Resources,
 }
 
-/// The refusal of a snapshot that would not fit.
+/// Why a member gets no snapshot now.
 #[derive(Debug, thiserror::Error)]
-#[error("the snapshot does not fit on the member's disk: reduce the backlog, or enlarge the disk")]
-pub(crate) struct NoSpace;
+pub(crate) enum Postponed {
+    #[error("the snapshot does not fit on the member's disk: reduce the backlog, or enlarge the disk")]
+    NoSpace,
+    /// Members that return together must not all be without data at once.
+    #[error("the member would have to discard its data, and waits until another member has its snapshot")]
+    OneAtATime,
+}
 
 impl Receiver {
     pub(crate) fn of(headers: &HeaderMap) -> Self {
@@ -49,15 +58,26 @@ impl Receiver {
     }
 
     /// Checks the member's space, and takes the request as its health report: it sends no packets meanwhile.
-    pub(super) fn check(&self, member: MemberId, group: &mut Group) -> Result<(), NoSpace> {
+    pub(super) fn check(&self, member: MemberId, group: &mut Group) -> Result<(), Postponed> {
         let Some(room) = self.room else { return Ok(()) };
-        let fits = room.holds(group.health().snapshot_bytes);
+        let bytes = group.health().snapshot_bytes;
+        let others = group.members().addresses.keys().filter(|other| **other != member);
+        let is_busy =
+            others.filter_map(|other| group.health_of(*other)).any(|it| it.is_fetching && !it.lacks_space);
+        if is_busy && group.has_transfer() && self.discarded.is_none() && room.needs_erasure(bytes) {
+            return Err(Postponed::OneAtATime);
+        }
+        let fits = room.holds(bytes);
         let (resources, lacks_space) = (self.resources, self.has_run_out || !fits);
         group.note_health(
             member,
             Some(Health { resources, lacks_space, is_fetching: true, lag_ms: Some(0), ..Health::default() }),
         );
-        if fits { Ok(()) } else { Err(NoSpace) }
+        if !fits {
+            return Err(Postponed::NoSpace);
+        }
+        group.note_transfer();
+        Ok(())
     }
 }
 
@@ -68,12 +88,15 @@ pub(crate) fn send_state(
     member: MemberId,
     to: &mpsc::Sender<Result<Bytes, StateError>>,
 ) -> Result<(), StateError> {
+    let sent_at = Cell::new(Instant::now());
     let send = |kind: u8, piece: &[u8]| {
+        sent_at.set(Instant::now());
         let length = u32::try_from(piece.len()).unwrap_or(u32::MAX).to_le_bytes();
         to.blocking_send(Ok([&[kind], &length[..], piece].concat().into())).is_ok()
     };
-    let read = |wanted: &[_]| read_with_retries(reader, Some(gate), wanted, || to.is_closed());
-    while let Some(piece) = copy.next(read)? {
+    let is_gone = || sent_at.get().elapsed() >= KEEP_ALIVE && !send(RECORDS, &[]);
+    let mut reader = PatientReader::new(reader, Some(gate));
+    while let Some(piece) = copy.next(|wanted| reader.read(wanted, is_gone))? {
         if !send(RECORDS, &piece) {
             // The member has gone; it will ask again.
             return Ok(());

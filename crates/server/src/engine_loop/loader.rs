@@ -39,9 +39,8 @@ impl Loader {
         let retry_all = {
             let (reader, engine, is_ending) = (reader.clone(), engine.clone(), Arc::clone(&is_ending));
             move || {
-                let read = |wanted: Vec<_>| {
-                    read_with_retries(&reader, gate.as_ref(), &wanted, || is_ending.load(Ordering::Relaxed))
-                };
+                let mut reader = PatientReader::new(&reader, gate.as_ref());
+                let read = |wanted: Vec<_>| reader.read(&wanted, || is_ending.load(Ordering::Relaxed));
                 failures.into_iter().map_while(read).for_each(|loaded| engine.send(Input::Loaded(loaded)));
             }
         };
@@ -82,36 +81,46 @@ impl Drop for Loader {
     }
 }
 
-/// Reads messages until the result is final, here or at other members. `None` if the caller or this member's role has ended.
-pub(crate) fn read_with_retries(
-    reader: &Reader,
-    gate: Option<&MemberGate>,
-    wanted: &[Wanted],
-    is_cancelled: impl Fn() -> bool,
-) -> Option<Vec<Loaded>> {
-    let began = Instant::now();
-    let (mut readable_since, mut is_logged) = (began, false);
-    while !is_cancelled() {
-        let (mut loaded, may_pass) = try_read_messages(reader, wanted);
-        let Some(reason) = loaded.iter().find_map(|read| read.bytes.clone().err()) else {
-            return Some(loaded);
-        };
-        if let Some(gate) = gate.filter(|_| !may_pass || began.elapsed() >= ASK_OTHERS_AFTER) {
-            loaded = crate::cluster::repair(gate, wanted.to_vec(), loaded, &is_cancelled)?;
-        }
-        if !may_pass
-            || loaded.iter().all(|read| read.bytes.is_ok())
-            || readable_since.elapsed() >= GIVE_UP_AFTER
-        {
-            return Some(loaded);
-        }
-        if !reader.is_disk_readable() {
-            readable_since = Instant::now();
-        }
-        if !std::mem::replace(&mut is_logged, true) {
-            tracing::error!(reason, "failed to read stored messages: retrying");
-        }
-        std::thread::sleep(RETRY);
+/// Reads messages until the result is final, here or at the members behind a gate.
+pub(crate) struct PatientReader<'r> {
+    reader: &'r Reader,
+    gate: Option<&'r MemberGate>,
+    /// An error has lasted, so the others are asked at once from then on.
+    has_asked_others: bool,
+}
+
+impl<'r> PatientReader<'r> {
+    pub(crate) const fn new(reader: &'r Reader, gate: Option<&'r MemberGate>) -> Self {
+        Self { reader, gate, has_asked_others: false }
     }
-    None
+
+    /// `None` if the caller or this member's role has ended.
+    pub(crate) fn read(&mut self, wanted: &[Wanted], is_cancelled: impl Fn() -> bool) -> Option<Vec<Loaded>> {
+        let began = Instant::now();
+        let (mut readable_since, mut is_logged) = (began, false);
+        while !is_cancelled() {
+            let (mut loaded, may_pass) = try_read_messages(self.reader, wanted);
+            let Some(reason) = loaded.iter().find_map(|read| read.bytes.clone().err()) else {
+                return Some(loaded);
+            };
+            self.has_asked_others |= began.elapsed() >= ASK_OTHERS_AFTER;
+            if let Some(gate) = self.gate.filter(|_| !may_pass || self.has_asked_others) {
+                loaded = crate::cluster::repair(gate, wanted.to_vec(), loaded, &is_cancelled)?;
+            }
+            if !may_pass
+                || loaded.iter().all(|read| read.bytes.is_ok())
+                || readable_since.elapsed() >= GIVE_UP_AFTER
+            {
+                return Some(loaded);
+            }
+            if !self.reader.is_disk_readable() {
+                readable_since = Instant::now();
+            }
+            if !std::mem::replace(&mut is_logged, true) {
+                tracing::error!(reason, "failed to read stored messages: retrying");
+            }
+            std::thread::sleep(RETRY);
+        }
+        None
+    }
 }

@@ -356,7 +356,7 @@ fn state_for(member: u64, copy: StateCopy, reader: Reader, gate: MemberGate) -> 
     let size = (SIZE, HeaderValue::from(copy.bytes()));
     let (pieces, mut sent) = mpsc::channel(PIECES);
     // Reads from the disk.
-    tokio::task::spawn_blocking(move || {
+    crate::tasks::detach("snapshot", move || {
         if let Err(error) = send_state(copy, (&reader, &gate), member, &pieces) {
             tracing::error!(member, %error, "failed to send the snapshot to a member");
             let _ = pieces.blocking_send(Err(error));

@@ -23,7 +23,7 @@ const SLOW_TAKEOVER_MS: u64 = 60_000;
 const SHALLOW: u64 = 20;
 const DEEP: u64 = 500;
 /// A disk that holds the deep backlog, but not twice.
-const SMALL_DISK: u64 = 9 << 20;
+const SMALL_DISK: u64 = 10 << 20;
 /// A disk that does not hold it.
 const TINY_DISK: u64 = 4 << 20;
 
