@@ -14,6 +14,8 @@ pub(crate) const ENTRY: u8 = 2;
 /// The administrator as whom members join a broker that requires authentication.
 pub(crate) const USER: &str = "launcher";
 pub(crate) const PASSWORD: &str = "password-of-the-launcher";
+/// Its hash has one round, so that it adds no time to a start.
+const PASSWORD_HASH: &str = "pbkdf2-sha256:1:bGF1bmNoZXI=:qW2L0uBlN2xyDDP9fYHd7o3fKjK3/E+TM2NwgKqzfM8=";
 
 /// The test's configuration, with the additions that all members share.
 pub(crate) struct Template {
@@ -38,7 +40,7 @@ impl Template {
         }
         if ["user", "ldap", "oauth"].iter().any(|table| file.contains_key(*table)) {
             let mut users = file.get("user").and_then(Value::as_array).cloned().unwrap_or_default();
-            users.push(toml! { name = USER password = PASSWORD }.into());
+            users.push(toml! { name = USER password_hash = PASSWORD_HASH }.into());
             file.insert("user".into(), users.into());
         }
         Ok(Self { path: path.to_owned(), file, listeners, http_port, has_member_tls })
