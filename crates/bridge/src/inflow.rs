@@ -209,6 +209,8 @@ impl Inflow {
         message.report = if message.message.reply_to().is_some() { none.not_returned() } else { none };
         message.delay = None;
         message.import = None;
+        // The server deletes what is confirmed, and some never set `durable`. Over MQTT, the QoS decides.
+        message.durable |= self.inlet.to.is_some();
         self.position = next_offset(&message).map(FetchPosition::Offset).or(self.position);
         self.largest = Some(self.largest.map_or(0, |bytes| bytes - bytes / 64).max(weight(&message)));
         if let Some(to) = &self.inlet.to {
