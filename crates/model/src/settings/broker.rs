@@ -232,6 +232,31 @@ pub struct BrokerSettings {
 }
 
 impl BrokerSettings {
+    /// Copies the settings that a reload of release 0.4 applied, and returns whether one has changed. It exists for applications
+    /// that embed the server: the broker itself uses `Config::engine_after_reload`.
+    pub fn follow(&mut self, new: &Self) -> bool {
+        let mut followed = self.clone();
+        followed.dead_letter_rules.clone_from(&new.dead_letter_rules);
+        followed.default_xmitq.clone_from(&new.default_xmitq);
+        followed.user_limits.clone_from(&new.user_limits);
+        followed.max_stored = new.max_stored;
+        followed.routing = new.routing;
+        followed.arrival_rename = new.arrival_rename;
+        followed.max_hops = new.max_hops;
+        followed.max_transit_queues = new.max_transit_queues;
+        followed.zone.clone_from(&new.zone);
+        followed.interest_rules.clone_from(&new.interest_rules);
+        (followed.interest_linger, followed.interest_grace) = (new.interest_linger, new.interest_grace);
+        followed.auto_create_queues.clone_from(&new.auto_create_queues);
+        followed.auto_create_channels.clone_from(&new.auto_create_channels);
+        followed.takes_queue_arguments = new.takes_queue_arguments;
+        followed.delete_unused_after = new.delete_unused_after;
+        followed.delete_unused_queues.clone_from(&new.delete_unused_queues);
+        let is_new = followed != *self;
+        *self = followed;
+        is_new
+    }
+
     /// The default settings at the newest compatibility value, which a new configuration file names. Test fixtures start from these.
     #[must_use]
     pub fn newest() -> Self {

@@ -5,6 +5,7 @@
 
 mod bad_input;
 mod cli;
+mod embedding;
 mod journal;
 mod links;
 
