@@ -142,3 +142,12 @@ def test_a_leaf_works_with_an_old_broker_behind_its_hub(make_broker):
         here.connect().sender(f"news/{queue}", capability="topic").send("3", durable=True)
         assert subscriber.accept(1) == ["3"]
     assert "agreement with a broker timed out" not in old.tail() + leaf.tail()
+
+
+@pytest.mark.parametrize("earlier", ["A", "B"])
+def test_a_link_connects_with_a_password_that_has_a_line_end(make_broker, monkeypatch, earlier):
+    monkeypatch.setenv("SECRET", "word\n")
+    a = make_broker(name="A", start=False)
+    b = make_broker('[[user]]\nname = "A"\npassword_env = "SECRET"\nlink = true', name="B", start=False)
+    (a if earlier == "A" else b).program = BEFORE
+    a.start().link(b.start(), auth={"user": "A", "password_env": "SECRET"})

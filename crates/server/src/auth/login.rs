@@ -125,6 +125,14 @@ struct User {
     invited_until: u64,
 }
 
+impl User {
+    /// The broker drops the line end of a secret from a variable or a file. Its clients, and peers of release 0.4, may not.
+    async fn has_password(&self, password: &str) -> bool {
+        let trimmed = password.trim_end_matches(['\r', '\n']);
+        self.password.is(trimmed).await || (trimmed != password && self.password.is(password).await)
+    }
+}
+
 impl fmt::Debug for User {
     /// Never shows the password.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -469,7 +477,7 @@ impl Logins {
         let known = self.users.borrow().known.get(user).cloned();
         let proof = Proof::Password(known.as_ref().map_or(0, |known| known.password.mark()));
         let (reason, brokers) = match known {
-            Some(known) if !known.password.is(password).await => (Some("wrong password"), Arc::default()),
+            Some(known) if !known.has_password(password).await => (Some("wrong password"), Arc::default()),
             Some(known) if known.invited_until != 0 && known.invited_until < since_1970() => {
                 (Some("the invitation has expired"), Arc::default())
             }

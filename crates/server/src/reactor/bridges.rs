@@ -169,13 +169,15 @@ impl Caller {
     /// Tries each address until a server accepts the login, and serves that connection. The reason of the end; `None` if an operator
     /// has broken the call off.
     async fn call(&self) -> Option<String> {
-        let login = match self.unless_woken(dial::login(self.settings.auth.as_ref())).await? {
-            Ok(login) => login,
+        let logins = match self.unless_woken(dial::logins(self.settings.auth.as_ref())).await? {
+            Ok(logins) => logins,
             Err(reason) => return Some(reason),
         };
         let mut reasons = Vec::new();
-        for address in &self.settings.address {
-            let reason = self.serve(address, &login).await?;
+        for (login, address) in
+            logins.iter().flat_map(|login| self.settings.address.iter().map(move |it| (login, it)))
+        {
+            let reason = self.serve(address, login).await?;
             reasons.push(format!("{address}: {reason}"));
             if self.running.status.lock().state == LinkState::Running {
                 return reasons.pop();

@@ -50,9 +50,11 @@ async fn call(dial: &Dial, reactor: &Rc<Reactor>) -> Result<(), String> {
     let (files, link) = (Arc::clone(&reactor.link_files), LinkSettings::clone(&dial.settings));
     let link =
         tokio::task::spawn_blocking(move || files.localise(link)).await.map_err(|error| error.to_string())?;
-    let login = login(link.auth.as_ref()).await?;
+    let logins = logins(link.auth.as_ref()).await?;
     let mut reasons = Vec::new();
-    for address in &dial.settings.address {
+    for (login, address) in
+        logins.iter().flat_map(|login| dial.settings.address.iter().map(move |it| (login, it)))
+    {
         let mut stop = reactor.stop.clone();
         let access =
             Access { ca: &link.ca, auth: link.auth.as_ref(), subprotocol: "amqp", ..Access::default() };
@@ -219,8 +221,20 @@ async fn through(proxy: &ProxySettings, authority: &str) -> std::io::Result<TcpS
     Ok(stream)
 }
 
+/// The credentials to try in turn. A peer of release 0.4 takes the line end of a variable as part of the password.
+pub(super) async fn logins(auth: Option<&LinkAuth>) -> Result<Vec<InitiateSasl>, String> {
+    let mut logins = vec![login(auth).await?];
+    if let Some(LinkAuth { user, password_env: Some(variable), .. }) = auth
+        && let Ok(password) = std::env::var(variable)
+        && password.ends_with(['\r', '\n'])
+    {
+        logins.push(InitiateSasl::Plain { authzid: String::new(), user: user.clone(), password });
+    }
+    Ok(logins)
+}
+
 /// How to log in at a neighbour or a server.
-pub(super) async fn login(auth: Option<&LinkAuth>) -> Result<InitiateSasl, String> {
+async fn login(auth: Option<&LinkAuth>) -> Result<InitiateSasl, String> {
     let Some(LinkAuth { user, password_file, password_env, certificate, .. }) = auth.cloned() else {
         return Ok(InitiateSasl::Anonymous { trace: String::new() });
     };
