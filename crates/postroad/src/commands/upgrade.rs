@@ -13,6 +13,31 @@ use std::path::{Path, PathBuf};
 /// The most names of one kind that the text lists for a change.
 const LISTED: usize = 20;
 
+/// The record level from which data can't be of release 0.4.
+const LEVEL_OF_0_5: u8 = 4;
+
+/// The differences from release 0.4 that no `compatibility` undoes, by name.
+const SINCE_0_5: [(&str, &str); 5] = [
+    (
+        "redelivery-flag",
+        "after a crash, ActiveMQ's clients and MQI applications get interrupted deliveries with JMSRedelivered = false: set \
+         persist_count_before_delivery where the flag is needed",
+    ),
+    (
+        "subscription-delete",
+        "'subscription list' includes the subscriptions of clients, and a repeated 'subscription delete NAME' can delete an empty one",
+    ),
+    (
+        "changes-refuse",
+        "with changes = \"refuse\", a start undoes run-time changes: run 'config save' before the upgrade",
+    ),
+    (
+        "orderly-stop",
+        "an orderly stop with unacknowledged messages also flags earlier, undelivered messages as redelivered",
+    ),
+    ("config-diff", "'config diff --json' names each changed key, such as tls.ca, instead of its table"),
+];
+
 /// Upgrades: check the data of an earlier version, and preview changes of behaviour
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -63,10 +88,21 @@ impl UpgradeCommand {
             "version {version} can open {folder}: {stores} queues and channels, {messages} messages"
         )];
         describe(&report, config.is_some(), &mut lines);
+        let immediate = if report.status.record_level < LEVEL_OF_0_5 { &SINCE_0_5[..] } else { &[] };
+        if !immediate.is_empty() {
+            lines.push(
+                "\nif the broker runs 0.4 or earlier, these change regardless of compatibility:".to_owned(),
+            );
+            lines.extend(immediate.iter().map(|(name, after)| format!("  {name}: {after}")));
+        }
+        let immediate: Vec<Value> = immediate
+            .iter()
+            .map(|(name, after)| json!({ "name": name, "since": "0.5", "after": after }))
+            .collect();
         let changes: Vec<Value> = report.pending.iter().map(as_json).collect();
         let fields = json!({
             "version": version, "folder": folder, "stores": stores, "messages": messages,
-            "compatibility": report.compatibility, "changes": changes, "stopped": report.stopped,
+            "compatibility": report.compatibility, "changes": changes, "stopped": report.stopped, "immediate": immediate,
         });
         self.form.tell(&fields, &lines.join("\n"))
     }
