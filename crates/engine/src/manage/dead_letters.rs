@@ -228,7 +228,14 @@ fn topic_from_link(event: &StoredEvent) -> Option<&str> {
 /// same event; unless its origin was the reason.
 fn joined_from_link(event: &StoredEvent) -> Option<&Extra> {
     let extra = event.extra.as_deref().filter(|extra| !extra.path.is_empty() && !extra.archived)?;
-    let dead = extra.dead.as_ref().filter(|dead| matches!(dead.component.get(), Component::Link(_)))?;
+    let dead = extra.dead.as_ref().filter(|dead| match dead.component.get() {
+        Component::Link(_) => true,
+        // A retired relay may have passed it on.
+        Component::Broker(_) => {
+            extra.topic.is_none() && (event.destination().is_some() || dead.dest.contains('@'))
+        }
+        _ => false,
+    })?;
     let is_of_origin =
         [Code::ForgedOrigin, Code::DuplicateUndecidable].iter().any(|code| dead.reason == code.as_str());
     (!is_of_origin).then_some(extra)

@@ -340,6 +340,8 @@ fn dead_letter_for(
     let (state, name) = (&broker.storage.state, &gone.name);
     let topic = topic_of(event).map(|topic| format!("topic://{}", state.topics.abroad.inward(topic)));
     let dest = topic.or_else(|| event.destination().map(|to| to.store.clone()));
+    let join = flow::joins::join_of(state, queue).map(|join| &state.joins[&join]);
+    let dest = dest.or_else(|| Some(join?.settings.destination.clone()));
     let dest = dest.unwrap_or_else(|| state.stores[queue].name.to_string());
     let doubt = if reason == Reason::InDoubt { ", and may already have received this message" } else { "" };
     let (text, component) = (format!("broker '{name}' was retired{doubt}"), Component::Broker(name).into());

@@ -91,7 +91,16 @@ impl Retire {
         for (at, view) in waiting.iter().rev() {
             match (self.carry_out(api, *at, view), at) {
                 (Ok(view), _) => done.insert(0, view),
-                (Err(failure), Some(broker)) => note_left_out(broker, &failure),
+                (Err(failure), Some(broker)) => {
+                    let letters = count(view)?;
+                    print::note(&format!(
+                        "broker {broker} was skipped, and dead-letters {letters} messages when it learns of the retirement. If they stay \
+                         queued, run this command on it too: {}",
+                        failure.what()
+                    ));
+                    let expected = RetirementView { dead_lettered: letters, ..read(view)? };
+                    done.insert(0, serde_json::json!(expected));
+                }
                 (Err(failure), None) => return show(api, done).and(Err(failure)),
             }
         }
@@ -102,7 +111,8 @@ impl Retire {
         for view in &views {
             let at = &view.broker;
             for link in &view.links {
-                print::note(&format!("remove link '{link}' from the configuration file of {at}"));
+                let place = if view.retired { "the configuration file of" } else { "broker" };
+                print::note(&format!("remove link '{link}' from {place} {at}"));
             }
             for join in view.joins.iter().filter(|_| self.to.is_none()) {
                 print::note(&format!("join '{join}' at {at} is still accumulating events: delete it"));

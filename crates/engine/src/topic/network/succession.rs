@@ -1,10 +1,14 @@
 //! A broker becomes the home of the subscriptions of a retired one, and fills them with the publications that it kept for that one.
 //!
 //! The former home may have filled some of these just before it failed. So a home gives each copy an origin that follows from the
-//! publication's, and a queue that has had the first copy drops the second.
+//! publication's, and a queue that has had the first copy drops the second. The subscriber may have had the first from another
+//! queue, so the second is also marked as redelivered.
 
 use crate::broker::Broker;
 use crate::channel::named_object::Object;
+use crate::channel::reader::ReaderKey;
+use crate::client::redelivery::Tries;
+use crate::link::flow::receive;
 use crate::scheduler::Task;
 use crate::session;
 use crate::state::State;
@@ -124,7 +128,7 @@ pub(crate) fn fill(broker: &mut Broker, gone: &[BrokerId], queue: StoreKey, next
         }
         for (reader, _) in readers {
             if broker.storage.state.reader_wants(reader, &publication)
-                && !deliver::put_kept(broker, reader, &publication)
+                && !refill(broker, reader, &publication)
             {
                 broker.storage.work.wake_at(broker.storage.state.now.mono + 1_000, Task::Retire);
                 return Filling::Waits;
@@ -134,4 +138,16 @@ pub(crate) fn fill(broker: &mut Broker, gone: &[BrokerId], queue: StoreKey, next
         *next = publication.id + 1;
     }
     Filling::More
+}
+
+/// Puts a possible duplicate into the queue of a subscription. False if nothing can take it now.
+fn refill(broker: &mut Broker, reader: ReaderKey, publication: &StoredEvent) -> bool {
+    let state = &broker.storage.state;
+    let queue = state.readers[reader].who.object().and_then(|object| state.backlog(object));
+    let copy = queue.map(|queue| (queue.key, queue.next_id));
+    let is_put = deliver::put_kept(broker, reader, publication);
+    if let Some((queue, id)) = copy {
+        receive::keep_tries(&mut broker.storage, queue, id, Tries { failed: 1, counted: 0 });
+    }
+    is_put
 }
