@@ -4,7 +4,7 @@ use crate::admin::{FlowView, LinkOrder, LinkView, NeighbourView, Response};
 use crate::broker::Broker;
 use crate::engine::Engine;
 use crate::link::flow::{Outflow, sender};
-use crate::link::owner::{copies, home, relay};
+use crate::link::owner::{copies, home, relay, stop};
 use crate::link::peer::connect;
 use crate::link::peer::connect::Link;
 use crate::link::roster;
@@ -49,9 +49,17 @@ pub(crate) fn stop_drained_links(engine: &mut Engine) {
         let mut flows = flows_of(state, link);
         link.is_draining && link.conn.is_some() && flows.all(|flow| is_drained(state, flow))
     };
-    let done: Vec<String> =
-        state.links.table.values().filter(is_done).map(|link| link.name.to_string()).collect();
-    for name in done {
+    let done: Vec<_> = state
+        .links
+        .table
+        .values()
+        .filter(is_done)
+        .filter_map(|link| Some((link.name.to_string(), link.conn?)))
+        .collect();
+    for (name, conn) in done {
+        if !stop::settle_drained(engine.storage(), conn) {
+            continue;
+        }
         tracing::info!(link = %name, "link drained: all messages in transit have arrived");
         if let Err(refusal) = enable_link(engine, &name, false) {
             tracing::warn!(link = %name, error = %refusal, "failed to stop a drained link");
@@ -138,6 +146,7 @@ pub(super) fn enable_link(engine: &mut Engine, name: &str, enabled: bool) -> Res
     if let Some(link) = link.filter(|link| enabled && link.conn.is_none()) {
         link.call_now();
     }
+    stop::review_drains(engine.storage());
     follow_settings(engine, name);
     // A drain may have held their messages back.
     let flows = engine.state().links.named(name).into_iter().flat_map(|link| flows_of(engine.state(), link));

@@ -11,11 +11,12 @@ use crate::handoff::admin::Change;
 use axum::Json;
 use axum::response::Response as HttpResponse;
 use postroad_api::ask::{self, Ask};
-use postroad_api::{DefinitionView, LinkOrder};
-use postroad_model::definition::Plain;
+use postroad_api::{DefinitionView, LinkOrder, LinkState, LinkView};
+use postroad_model::definition::{Noun, Plain};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::Value;
+use tokio::time::{Duration, Instant};
 
 pub(super) async fn list<S: Plain + Send>(app: App, Params(page): Params<PageParams>) -> ApiResult<Large> {
     let request = |after, limit| ask::list_definitions(S::NOUN, after, limit);
@@ -78,7 +79,18 @@ pub(super) async fn stop(app: App, Names(name): Names<String>, _: NoParams) -> A
 }
 
 pub(super) async fn drain(app: App, Names(name): Names<String>, _: NoParams) -> ApiResult<HttpResponse> {
-    changed(app.admin.change().await, ask::order_link(name, LinkOrder::Drain)).await
+    let mut view = app.admin.change().await.ask(ask::order_link(name.clone(), LinkOrder::Drain)).await?;
+    // A link without a backlog is stopped in the response, although it first settles with its peer.
+    let is_settling = |link: &LinkView| {
+        link.state == LinkState::Draining && link.neighbour.is_some() && link.waiting + link.given == 0
+    };
+    let deadline = Instant::now() + Duration::from_secs(3);
+    while view.link.as_deref().is_some_and(is_settling) && Instant::now() < deadline {
+        tokio::time::sleep(Duration::from_millis(10)).await;
+        view = app.admin.ask(ask::show_definition(Noun::Link, name.clone())).await?;
+    }
+    app.admin.file().place(&mut view.differs);
+    Ok(shapes::defined(false, shapes::definition(&view)))
 }
 
 /// `?delivered=true&queue=`.

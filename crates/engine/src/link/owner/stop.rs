@@ -9,7 +9,18 @@ use crate::link::routing::hearsay::{self, Word};
 use crate::scheduler::Task;
 use crate::storage::Storage;
 use postroad_network::Feature;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Milliseconds for which a drained link waits for its neighbour to settle.
+const DRAIN_MS: u64 = 2_000;
+
+/// The same exchange before a drained link stops.
+#[derive(Debug)]
+struct Drain {
+    /// The monotonic time at which the link stops in any case.
+    until: u64,
+    is_confirmed: bool,
+}
 
 /// The exchanges about orderly stops.
 #[derive(Debug, Default)]
@@ -18,6 +29,7 @@ pub(crate) struct Stops {
     unsettled: Option<BTreeSet<ConnId>>,
     /// The neighbours that are stopping, and wait for this broker.
     stopping: BTreeSet<ConnId>,
+    drains: BTreeMap<ConnId, Drain>,
 }
 
 impl Engine {
@@ -57,6 +69,32 @@ pub(crate) fn follow(storage: &mut Storage) {
     words.iter().for_each(|(conn, word)| hearsay::say(storage, *conn, word));
 }
 
+/// Settles the holdings in both directions of a drained link. Returns whether that is done, and the link may stop.
+pub(crate) fn settle_drained(storage: &mut Storage, conn: ConnId) -> bool {
+    let now = storage.state.now.mono;
+    let links = &mut storage.state.links;
+    let peer = links.of_conn(conn).and_then(Link::peer).zip(links.network.as_ref());
+    if !peer.is_some_and(|(peer, it)| it.has_feature(peer, Feature::Outages)) {
+        return true;
+    }
+    if let Some(drain) = links.stops.drains.get(&conn) {
+        return now >= drain.until || (drain.is_confirmed && !links.stops.stopping.contains(&conn));
+    }
+    links.stops.drains.insert(conn, Drain { until: now + DRAIN_MS, is_confirmed: false });
+    hearsay::say(storage, conn, &Word::Stopping);
+    hear_stopping(storage, conn);
+    false
+}
+
+/// Forgets the exchanges of links that no longer drain, and returns whether any is left.
+pub(crate) fn review_drains(storage: &mut Storage) -> bool {
+    let links = &mut storage.state.links;
+    let mut drains = std::mem::take(&mut links.stops.drains);
+    drains.retain(|conn, _| links.of_conn(*conn).is_some_and(|link| link.is_draining));
+    links.stops.drains = drains;
+    !links.stops.drains.is_empty()
+}
+
 /// A neighbour announces its stop.
 pub(crate) fn hear_stopping(storage: &mut Storage, conn: ConnId) {
     let links = &mut storage.state.links;
@@ -70,6 +108,10 @@ pub(crate) fn hear_stopping(storage: &mut Storage, conn: ConnId) {
 
 /// A neighbour has all replies.
 pub(crate) fn hear_settled(storage: &mut Storage, conn: ConnId) {
+    if let Some(drain) = storage.state.links.stops.drains.get_mut(&conn) {
+        drain.is_confirmed = true;
+        storage.work.schedule(Task::Talk);
+    }
     if let Some(unsettled) = &mut storage.state.links.stops.unsettled {
         unsettled.remove(&conn);
     }

@@ -127,6 +127,9 @@ pub(crate) fn talk(engine: &mut Engine) -> bool {
     if !unplanned {
         stop::follow(engine.storage());
     }
+    if stop::review_drains(engine.storage()) {
+        crate::manage::links::stop_drained_links(engine);
+    }
     let unplanned = follow::review_due(&mut engine.broker, is_tick) || unplanned;
     stand_in::follow(engine.storage());
     let more_topics = distant::follow_topics(engine);
