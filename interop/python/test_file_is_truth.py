@@ -47,7 +47,7 @@ def test_sync_discards_messages_only_with_a_flag(make_broker):
     for words in (["--dry-run"], []):
         done = broker.cli("config", "reload", "--sync", *words)
         assert done.returncode == 1 and "queue full can't be applied" in done.stdout and "--discard" in done.stdout
-        assert (broker.api.call("GET", "queues", "empty").status, broker.depth("full", "queues")) == (200 if words else 404, 1)
+        assert (broker.api.call("GET", "queues", "empty").status, broker.depth("full", "queues")) == (200, 1)
     assert broker.cli("config", "reload", "--sync", "--discard").returncode == 0
     assert broker.cli("config", "diff").stdout.strip() == SAME
 

@@ -8,6 +8,7 @@ import pytest
 
 from harness import Cluster, await_idle, eventually, proves
 from harness.line import Line
+from harness.mqtt import Device
 
 CONFIG = '''
 [[topic]]
@@ -297,3 +298,99 @@ def test_a_publication_that_a_relay_withholds_raises_an_alarm(make_broker):
     assert receiver.accept(1, FAILOVER_S) == ["2"]
     eventually(lambda: [blocked(it) for it in (relay, other)], [0, 0])
     proves("NET-1308")
+
+
+@pytest.mark.parametrize("is_leaf", [True, False])
+def test_a_rebuilt_hub_serves_every_durable_subscriber_that_returns(make_broker, is_leaf):
+    def reader(topic, name):
+        return hub.connect(name).receiver(topic, capability="topic", name=name, durable=True)
+
+    hub, shop = make_broker(name="hub", auto_create=True), start(make_broker, "shop", is_leaf)
+    shop.link(hub)
+    subscriptions = [("news/eu", "first"), ("news/eu", "second"), ("news/#", "third")]
+    for it in subscriptions:
+        reader(*it).detach()
+    await_idle(hub, shop)
+    hub.kill()
+    shutil.rmtree(hub.data)
+    sent = ["1", "2", "3"]
+    sender = shop.connect().sender("news/eu", capability="topic")
+    sender.send_all(sent, durable=True)
+    hub.start()
+    for it in subscriptions:
+        eventually(lambda: shop.link_state("hub"), "running")
+        receiver = reader(*it)
+        assert receiver.accept(len(sent), FAILOVER_S) == sent
+        sent.append(it[1])
+        sender.send(it[1], durable=True)
+        assert receiver.accept(1) == [it[1]]
+        receiver.detach()
+        hub.restart()
+    device = Device(hub.mqtt_port, "fourth", clean=False, expiry=3600)
+    device.connect()
+    device.subscribe("news/+", "news/#")
+    assert device.take(len(sent)) == sent and device.is_quiet()
+    assert [message.body for message in reader("news/eu", "second").drain()] == ["third"]
+    assert hub.cli("broker", "retire", "hub").returncode == 0
+    eventually(lambda: backlog(hub), {})
+    proves("NET-1508")
+
+
+@pytest.mark.parametrize("drained_at", ["hub", "shop"])
+def test_no_group_waits_after_a_drain_and_an_orderly_stop(make_broker, drained_at):
+    hub, shop = start(make_broker, "hub"), start(make_broker, "shop", True)
+    shop.link(hub)
+    first = shop.connect().receiver("grouped")
+    sender = hub.connect().sender("grouped")
+    sender.send("1", group_id="g", durable=True)
+    assert first.accept(1) == ["1"]
+    first.close()
+    broker, link = (hub, "shop") if drained_at == "hub" else (shop, "hub")
+    assert broker.api.must("POST", "links", link, "drain")["state"] == "stopped"
+    shop.stop()
+    sender.send("2", group_id="g", durable=True)
+    assert hub.connect().receiver("grouped").accept(1, FAILOVER_S) == ["2"]
+
+
+def test_retire_reports_the_dead_letters_of_leaves_and_they_can_be_retried(make_broker):
+    one, two = start(make_broker, "one"), start(make_broker, "two")
+    shop, depot = leaves = [start(make_broker, name, True) for name in ("shop", "depot")]
+    two.link(one)
+    for leaf in leaves:
+        leaf.link(one), leaf.link(two, cost=2)
+    depot.queues("mail"), shop.channels("sales")
+    await_idle(one, two, *leaves)
+    shop.join("sales", "mail@depot")
+    senders = [shop.connect().sender(address) for address in ("sales", "mail@depot")]
+    receiver = depot.connect().receiver("mail")
+    for sender in senders:
+        sender.send("first", durable=True)
+    assert receiver.accept(2) == ["first"] * 2
+    await_idle(one, two, *leaves)
+    one.process.send_signal(signal.SIGSTOP)
+    for sender, bodies in zip(senders, ("ab", "cd"), strict=True):
+        sender.send_all(bodies, durable=True)
+    eventually(lambda: shop.api.must("GET", "links", "one")["given"], 4)
+    one.kill()
+    eventually(lambda: [it.api.call("GET", "network", "brokers", "one").status for it in (two, *leaves)], [200] * 3, FAILOVER_S)
+    report = json.loads(two.cli("broker", "retire", "one", "--json").stdout)["items"]
+    letters = {it["broker"]: it["dead_lettered"] for it in report}["shop"]
+    eventually(lambda: backlog(shop), {"DLQ": letters}, FAILOVER_S)
+    retried = shop.cli("dlq", "retry", "--all")
+    assert retried.returncode == 0, retried.stdout + retried.stderr
+    assert sorted(receiver.accept(4)) == list("abcd")
+
+
+def test_retire_marks_the_publications_that_the_lost_home_may_have_delivered(make_broker):
+    one, two, shop = start(make_broker, "one"), start(make_broker, "two"), start(make_broker, "shop", True)
+    two.link(one), shop.link(one), shop.link(two)
+    await_idle(one, two, shop)
+    first = subscribe(one, "roaming")
+    await_idle(one, two, shop)
+    two.api.must("POST", "links", "one", "stop")
+    shop.connect().sender("roaming", capability="topic").send("consumed", durable=True)
+    assert first.accept(1) == ["consumed"]
+    one.kill()
+    eventually(lambda: two.cli("broker", "retire", "one").returncode, 0, FAILOVER_S)
+    (again,) = subscribe(two, "roaming").take(1, FAILOVER_S)
+    assert (again.body, again.delivery_count) == ("consumed", 1)

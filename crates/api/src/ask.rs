@@ -15,8 +15,9 @@ use crate::{
     ConsumerFigures, DestinationFigures, Job, JobId, JobPlace, MonitorRequest, Monitored, PolicyRequest,
     Totals,
 };
+use crate::{OnLoss, PlanRequest, Planned, Step};
 use bytes::Bytes;
-use postroad_model::definition::{Definition, Noun, Plain, Right};
+use postroad_model::definition::{BridgeSettings, Definition, Noun, Plain, Right};
 use postroad_model::id::EventId;
 use postroad_model::id::StoreKey;
 use postroad_model::settings::{
@@ -82,6 +83,7 @@ table! {
         delete_object(channel: String, owner: Option<String>, name: String, force: bool) =>
             DeleteObject { channel, owner, name, force };
         delete_definition(noun: Noun, name: String) => DeleteDefinition { noun, name };
+        delete_bridge(name: String, on_loss: OnLoss) => Plan(PlanRequest::Bridge(name, None, on_loss));
         forget_deleted(number: u64) => Console(ConsoleRequest::Deleted(DeletedRequest::Forget { number }));
     }
     Vec<DeletedView> = Response::Kept { items } => items, {
@@ -146,6 +148,8 @@ table! {
         put_definition(name: String, definition: Definition) => PutDefinition { name, definition };
         show_definition(noun: Noun, name: String) => ShowDefinition { noun, name };
         order_link(name: String, order: LinkOrder) => Link { name, order };
+        put_bridge(name: String, settings: BridgeSettings, on_loss: OnLoss) =>
+            Plan(PlanRequest::Bridge(name, Some(Box::new(settings)), on_loss));
         enable_bridge(name: String, enabled: bool) => EnableBridge { name, enabled };
     }
     S = Response::Definition(view) => S::unwrap(&view.definition)?.clone(), {
@@ -224,6 +228,18 @@ table! {
     }
     crate::PoliciesConfigured = Response::PoliciesConfigured(outcome) => outcome, {
         configure_policies(file: Arc<crate::Declared>) => Policy(PolicyRequest::Configure(file));
+        sync_policies(file: Arc<crate::Declared>) => Policy(PolicyRequest::Sync(file));
+    }
+    crate::Reload = Response::Planned(Planned::Effect(effect)) => *effect, {
+        check_steps(steps: Vec<Step>, on_loss: OnLoss, removed: Arc<crate::Removed>) =>
+            Plan(PlanRequest::Check(steps, on_loss, removed));
+        apply_step(step: Step, on_loss: OnLoss) => Plan(PlanRequest::Apply(step, on_loss));
+    }
+    Vec<crate::StoppedView> = Response::Planned(Planned::Leftovers(items)) => items, {
+        leftovers() => Plan(PlanRequest::Leftovers);
+    }
+    Vec<crate::RemovedUser> = Response::Planned(Planned::RemovedUsers(items)) => items, {
+        removed_users() => Plan(PlanRequest::RemovedUsers);
     }
     bool = Response::Pending(is_pending) => is_pending, {
         advance_policies() => Policy(PolicyRequest::Advance);
@@ -300,6 +316,8 @@ table! {
     }
     () = Response::Done => (), {
         provide(kind: StoreKind, name: String) => Console(ConsoleRequest::Monitor(MonitorRequest::Provide { kind, name }));
+        identify_users(verifiers: BTreeMap<String, String>, returned: Vec<String>) =>
+            Plan(PlanRequest::Identify { verifiers, returned });
         applying(begins: bool) => Applying(begins);
         check_join(name: Option<String>, settings: JoinSettings) => Console(ConsoleRequest::CheckJoin { name, settings });
         publish_figures(figures: Vec<(String, String)>) => Topic(TopicRequest::Figures(figures));

@@ -13,6 +13,7 @@ mod monitor;
 mod network;
 mod overview;
 mod past;
+mod plan;
 mod policies;
 mod request;
 mod rest;
@@ -41,6 +42,7 @@ pub use overview::{
     Overview, Severity,
 };
 pub use past::{Custody, DeletedRequest, DeletedView, PublicationView, ReturnView, SearchPlace};
+pub use plan::{OnLoss, PlanRequest, Planned, Removed, RemovedUser, Step};
 pub use policies::{
     Declared, Discard, InheritedSettings, PoliciesConfigured, PolicyRequest, Proposal, Sources,
 };

@@ -4,6 +4,7 @@ use crate::{SettingsView, StoreKind, Thing, Written};
 use postroad_model::definition::{Noun, PolicySettings};
 use postroad_model::fields::Members;
 use postroad_model::id::StoreKey;
+use postroad_model::refusal::{Code, Refusal};
 use postroad_model::settings::Defaults;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -32,6 +33,8 @@ pub enum PolicyRequest {
     },
     /// Applies the policies and defaults of the configuration file, all or nothing.
     Configure(Arc<Declared>),
+    /// The same, and deletes the policies that the file lacks.
+    Sync(Arc<Declared>),
     /// Brings the latest change to some more destinations. The response says whether to ask again.
     Advance,
 }
@@ -52,19 +55,21 @@ pub enum Proposal {
     File(Arc<Declared>),
     /// The same, if the policies and defaults in force stay.
     Definitions(Arc<Declared>),
+    /// A reload that also deletes the policies that the file lacks.
+    Sync(Arc<Declared>),
     /// New settings of a policy; `None` deletes it.
     Policy(String, Option<PolicySettings>),
     /// New settings of a queue or channel.
     Store(String, Box<SettingsView>),
 }
 
-/// The stored messages that a change would expire or evict, in one queue or channel.
+/// The stored messages that a change would delete, expire or evict, in one queue or channel.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Discard {
     /// Type of the destination: `queue` or `channel`.
     pub kind: StoreKind,
-    /// Name of the queue or channel.
+    /// Name of the queue or channel; `SOURCE::NAME` for the backlog of a join, bridge or subscription.
     pub name: String,
     /// Number of messages that are removed immediately. For a byte limit, it is estimated from the average message size.
     pub messages: u64,
@@ -78,6 +83,14 @@ pub struct Discard {
 }
 
 impl Discard {
+    /// The refusal of a change of settings that has these effects, and was not confirmed.
+    #[must_use]
+    pub fn refusal(name: &str, all: &[Self]) -> Refusal {
+        let summary = Self::summary(all).unwrap_or_default();
+        let text = format!("{summary}: confirm with --discard, or with ?discard=true in the REST API");
+        Refusal::new(Code::WouldDiscard, name, text)
+    }
+
     /// One sentence about the effect on all these stores; `None` if there is none.
     #[must_use]
     pub fn summary(all: &[Self]) -> Option<String> {

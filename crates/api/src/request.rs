@@ -150,6 +150,8 @@ pub enum Origin {
 pub enum Request {
     /// A request whose response is [`Audited`](crate::Response::Audited) if it has changed, read or filled a destination.
     Audited(Box<Request>),
+    /// About a change of configuration.
+    Plan(crate::PlanRequest),
     /// Carries out a request if a principal has the permissions for it. All other requests are the broker's own.
     As {
         /// The principal.
@@ -675,6 +677,7 @@ impl Request {
                     | Self::Interest(_)
                     | Self::Topic(T::Status { .. } | T::Match { .. } | T::Figures(_))
                     | Self::Compare(_)
+| Self::Plan(crate::PlanRequest::Check(..) | crate::PlanRequest::Leftovers | crate::PlanRequest::RemovedUsers)
                     | Self::Export { .. }
                     | Self::ListConfigured
                     | Self::ListDifferences { .. }

@@ -205,6 +205,9 @@ pub enum Response {
     PoliciesConfigured(crate::PoliciesConfigured),
     /// Whether a change of policies has yet to reach some destinations.
     Pending(bool),
+    /// About a change of configuration.
+    #[serde(skip)]
+    Planned(crate::Planned),
     /// A comparison of definitions with those that run.
     #[serde(skip)]
     Compared(Box<crate::Comparison>),

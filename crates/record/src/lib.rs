@@ -33,7 +33,7 @@ pub use component::{Component, StoredComponent};
 pub use dead_letter::{DeadLetter, HeaderField, HeaderValue};
 pub use event::{Extra, Feedback, StoredEvent};
 pub use fact::{
-    ClockSteps, Delegation, Fact, FactKey, FileSettings, MqiAttributes, RawFact, ResendBatch, STEP_MS,
+    ClockSteps, Delegation, Fact, FactKey, FileSettings, Leftover, UserIdentity, MqiAttributes, RawFact, ResendBatch, STEP_MS,
     StoredCompatibility, SubscriptionGeneration,
 };
 pub use fork::{Fork, ForkedStore, Replicated};

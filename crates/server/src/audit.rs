@@ -6,10 +6,13 @@ use crate::auth::login::{Caller, since_1970};
 use crate::handoff::admin::{AdminError, AdminHandle};
 use crate::stats::{Statistics, append_lines, json_message};
 pub(crate) use postroad_api::AccessKind as Kind;
+use postroad_api::{Changed, Reload};
 use postroad_api::{Notice, ask};
 use postroad_config::{Config, SecurityMode};
 use postroad_model::compatibility::{Behaviour, Compatibility};
+use postroad_model::definition::Noun;
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
@@ -57,6 +60,12 @@ impl Record {
         let protocol = caller.map_or("link", |caller| caller.via.protocol.as_str());
         let (action, resource) = (bounded(action), bounded(resource));
         Self { time: since_1970(), kind, user, peer, protocol, action, resource, resolved: None, count: None }
+    }
+
+    /// The cause of the steps that a start, a signal or a rollout applies.
+    pub(crate) fn of_file() -> Self {
+        let record = Self::new(Kind::Change, None, String::new(), String::new());
+        Self { user: "the configuration file".to_owned(), protocol: "file", ..record }
     }
 
     /// Sets the one spelling of its resource.
@@ -120,6 +129,47 @@ impl Audit {
             Ok(()) => wait.await.unwrap_or_default(),
             Err(error) => log_failure(&error.0.record, "the broker is stopping"),
         }
+    }
+
+    /// Writes one record for each step of a reload, with the user and the address of `cause`.
+    pub(crate) async fn write_steps(&self, cause: &Record, effect: &Reload) {
+        let record = |action: &str, noun: Noun, name: &str, count| {
+            let resource = match noun {
+                Noun::Queue => format!("queue://{name}"),
+                Noun::Channel | Noun::NamedObject => format!("topic://{name}"),
+                Noun::Alias | Noun::BrokerAlias => format!("{}es/{name}", noun.as_str()),
+                Noun::Authority => format!("authorities/{name}"),
+                Noun::Policy => format!("policies/{name}"),
+                _ => format!("{}s/{name}", noun.as_str()),
+            };
+            let action = bounded(format!("{action} {}, to apply the configuration file", noun.named(name)));
+            Record { action, resource: bounded(resource), resolved: None, count, ..cause.clone() }
+        };
+        let mut records = Vec::new();
+        for (action, things) in
+            [("Create", &effect.created), ("Delete", &effect.deleted), ("Keep the removed", &effect.kept)]
+        {
+            records.extend(things.iter().map(|it| record(action, it.noun, &it.name, None)));
+        }
+        for Changed { thing, change } in &effect.changed {
+            records.push(record(&format!("Change {} of", change.setting), thing.noun, &thing.name, None));
+        }
+        for change in &effect.settings {
+            let Some(user) = change.setting.strip_prefix("user.") else { continue };
+            let (action, user) = match (&change.from, &change.to) {
+                (Value::Null, _) => ("Create", user),
+                (_, Value::Null) => ("Delete", user),
+                (_, Value::String(_)) => {
+                    ("Change the password of", user.strip_suffix(".password").unwrap_or(user))
+                }
+                _ => ("Change", user),
+            };
+            records.push(record(action, Noun::User, user, None));
+        }
+        for it in effect.discards.iter().filter(|it| it.messages > 0) {
+            records.push(record("Discard messages of", it.kind.noun(), &it.name, Some(it.messages)));
+        }
+        futures_util::future::join_all(records.into_iter().map(|record| self.write(record))).await;
     }
 
     /// Writes the record of an operator. Only a change also appears in Activity.

@@ -504,6 +504,9 @@ async fn watch(
             outcome = reload(broker, options, flags, agreed.as_ref()) => outcome,
             () = signals.stop() => return Ok(End::Stop),
         };
+        if let (None, Ok(effect)) = (&asked, &outcome) {
+            broker.audit.write_steps(&audit::Record::of_file(), effect).await;
+        }
         match &outcome {
             Ok(Reload { created, changed, deleted, refused, needs_restart, .. }) => tracing::info!(
                 created = created.len(),

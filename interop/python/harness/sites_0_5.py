@@ -23,8 +23,8 @@ def make_site(make_broker):
     return with_users(site, "clerk", "auditor")
 
 
-def with_users(site, *names):
-    users = "".join(f'[[user]]\nname = "{name}"\npassword = "{PASSWORD}"\ngroups = ["{name}"]\n' for name in ["admin", *names])
+def with_users(site, *names, password=PASSWORD):
+    users = "".join(f'[[user]]\nname = "{name}"\npassword = "{password}"\ngroups = ["{name}"]\n' for name in ["admin", *names])
     site.configure(f'{SHARED_TOPIC}[[authority]]\nwho = "anyone"\nallow = ["receive"]\n{users}')
     return sites.small(site)
 
@@ -38,7 +38,7 @@ def subscriber(site, user):
 
 
 def fill(site):
-    """Start it, and store all data. The clerk is deleted and created again, which takes its subscription away."""
+    """Start it, and store all data. The clerk is deleted and created again with another password, which takes its subscription away."""
     site.arguments = ["--compatibility", "0.5"]
     site.start().queues("matches", "replies", "ballast", type="persistent")
     for (collection, name), body in DEFINITIONS.items():
@@ -52,6 +52,7 @@ def fill(site):
     command = b"RFH " + struct.pack(">4i8si", 1, 32 + len(text), 273, 1208, b" " * 8, 0) + text
     admin.sender("SYSTEM.BROKER.CONTROL.QUEUE").send(command, reply_to="replies", durable=True)
     assert b"MQPSCompCode 0" in bytes(admin.receiver("replies").accept(1)[0])
+    with_users(site, "clerk", "auditor", password="other").restart("stop")
     with_users(site, "auditor").restart("stop")
     with_users(site, "clerk", "auditor").restart("stop")
     checkpoints = site.tail(10_000).count("checkpoint complete")

@@ -128,6 +128,7 @@ fn add_long(stages: &mut Stages) {
     stages.add("attacks", |workspace, report| interop::attacks(workspace, &[], report));
     for (name, test) in [
         ("large network", "long_large_network.py"),
+        ("generated changes", "long_generated_changes.py"),
         ("standby soak", "long_standby.py"),
         ("device memory", "test_devices.py::test_a_silent_device_takes_little_memory"),
     ] {

@@ -18,7 +18,7 @@ pub(crate) mod requests;
 mod sharing;
 pub(crate) mod sight;
 pub(crate) mod stopped;
-mod users;
+pub(crate) mod users;
 
 use crate::admin::{Response, RightOn, RightView};
 use crate::broker::Broker;

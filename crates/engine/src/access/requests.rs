@@ -4,17 +4,21 @@ use super::addresses::as_written;
 use super::{Subject, refuse_unless};
 use crate::admin::{
     Backlog, ConsoleRequest, DeletedRequest, InterestRequest, MonitorRequest, NetworkRequest, ObjectChange,
-    ObjectQuery, PolicyRequest, Proposal, Request, Resend, Selection, SettingsView, StoreKind, TopicRequest,
-    TransactionRequest,
+    ObjectQuery, PlanRequest, PolicyRequest, Proposal, Request, Resend, Selection, SettingsView, StoreKind,
+    Thing, TopicRequest, TransactionRequest, Written, settled,
 };
 use crate::link::routing::no_route::WAY_QUEUE;
 use crate::manage::deleted;
+use crate::manage::holdings::{self, Holder};
 use crate::state::State;
 use crate::topic::virtual_topic;
 use postroad_access::Verdict;
 use postroad_model::address::{Address, Kind};
 use postroad_model::definition::Right::{Browse, Manage, Receive, Send, View};
-use postroad_model::definition::{BridgeSettings, Definition, Noun, PolicySettings, PolicyTarget, Right};
+use postroad_model::definition::{
+    AliasSettings, BridgeSettings, Definition, Noun, Plain, PolicySettings, PolicyTarget, RemoteSettings,
+    Right, StreamSettings, SubscriptionSettings, TopicSettings,
+};
 use postroad_model::inherit::{NAME_PLACEHOLDER, OUTLETS, outlet_topic};
 use postroad_model::name::normalise_channel_name;
 use postroad_model::refusal::{Code, Refusal};
@@ -101,6 +105,7 @@ impl Operator<'_> {
             R::Trace { address, .. } => {
                 self.need(View, &Subject::Broker).and_then(|()| self.explain(address, Intent::Put))
             }
+            R::Plan(request) => self.plan(request),
             R::Policy(request) => self.policy(request),
             R::Topic(request) => self.topic(request),
             R::Network(request) => self.network(request),
@@ -123,8 +128,13 @@ impl Operator<'_> {
                 Ok(())
             }
             R::ExplainRight { .. } | R::ListDifferences { .. } => self.inspect(&Subject::Broker),
-            R::DeleteDefinition { noun: Noun::Policy, name } => self.change_policy(name, None),
-            R::DeleteDefinition { noun, name } => self.change_definition(*noun, name),
+            R::DeleteDefinition { noun, name } => {
+                self.need(Manage, &Subject::Broker)?;
+                self.delete(&Thing { noun: *noun, name: name.clone() })
+            }
+            R::DeleteJoin { name, drain: false } => {
+                self.delete(&Thing { noun: Noun::Join, name: name.clone() })
+            }
             R::DeleteJoin { .. } | R::EnableJoin { .. } | R::EnableBridge { .. } | R::Link { .. } => {
                 self.need(Manage, &Subject::Broker)
             }
@@ -159,6 +169,78 @@ impl Operator<'_> {
         self.sources(name).try_for_each(|source| self.need(right, &source))
     }
 
+    fn plan(&self, request: &PlanRequest) -> Checked {
+        match request {
+            // `manage::plan` checks each step, and each backlog.
+            PlanRequest::Check(..) | PlanRequest::Bridge(_, None, _) => self.need(Manage, &Subject::Broker),
+            PlanRequest::Bridge(name, Some(bridge), _) => {
+                self.put_definition(name, &Definition::Bridge(bridge.clone()))
+            }
+            PlanRequest::Apply(..)
+            | PlanRequest::Leftovers
+            | PlanRequest::RemovedUsers
+            | PlanRequest::Identify { .. } => internal(),
+        }
+    }
+
+    /// Discarding a backlog needs the permission to purge its source.
+    pub(crate) fn discard(&self, holder: Holder) -> Checked {
+        let (kind, name) = holder.source(self.state);
+        self.need(Manage, &store(kind, name))
+    }
+
+    /// The permission to delete a definition, by a command or by `--sync`.
+    pub(crate) fn delete(&self, thing: &Thing) -> Checked {
+        let name = thing.name.as_str();
+        match thing.noun {
+            Noun::Queue => return self.need(Manage, &store(StoreKind::Queue, name)),
+            Noun::Channel | Noun::NamedObject => {
+                return self.need(Manage, &channel(name.split("::").next().unwrap_or(name)));
+            }
+            Noun::Policy => return self.change_policy(name, None),
+            noun => self.change_definition(noun, name)?,
+        }
+        let stored = self.state.definitions.get(&(thing.noun, thing.name.clone()));
+        if let Some(Definition::Subscription(subscription)) = stored.map(|it| &it.definition) {
+            self.need(Manage, &Subject::Topics(subscription.topic.clone()))?;
+            self.need(Manage, &self.state.subject_written(&subscription.to, Some(Kind::Queue)))?;
+        }
+        holdings::of(self.state, thing).into_iter().try_for_each(|holder| match self.discard(holder) {
+            Err(_) if holder.loss(self.state, thing).is_none() => Ok(()),
+            checked => checked,
+        })
+    }
+
+    /// The permission to undo run-time changes of a definition in the file: that of the command with the file's settings.
+    pub(crate) fn redefine(&self, written: &Written) -> Checked {
+        // Invalid settings are refused when they are applied.
+        fn read<S: postroad_model::fields::Settings>(written: &Written) -> S {
+            settled(None, None, &written.settings).unwrap_or_default()
+        }
+        let Written { noun, name, .. } = written;
+        let definition = match noun {
+            Noun::Queue => return self.define_queue(name),
+            Noun::Join => return self.put_join(&read(written)),
+            Noun::Policy => return self.change_policy(name, Some(&read(written))),
+            Noun::Alias => read::<AliasSettings>(written).wrap(),
+            Noun::Remote => read::<RemoteSettings>(written).wrap(),
+            Noun::Bridge => read::<BridgeSettings>(written).wrap(),
+            Noun::Topic => read::<TopicSettings>(written).wrap(),
+            Noun::Stream => read::<StreamSettings>(written).wrap(),
+            Noun::Subscription => read::<SubscriptionSettings>(written).wrap(),
+            Noun::Channel
+            | Noun::NamedObject
+            | Noun::BrokerAlias
+            | Noun::Link
+            | Noun::Template
+            | Noun::Authority
+            | Noun::User => {
+                return self.delete(&Thing { noun: *noun, name: name.clone() });
+            }
+        };
+        self.put_definition(name, &definition)
+    }
+
     fn policy(&self, request: &PolicyRequest) -> Checked {
         match request {
             PolicyRequest::Inherited { noun: Noun::Queue, name } => {
@@ -171,10 +253,10 @@ impl Operator<'_> {
                     SettingsView::Queue(settings) => self.put_queue(name, settings),
                     SettingsView::Channel(settings) => self.put_channel(name, settings),
                 },
-                Proposal::File(_) | Proposal::Definitions(_) => internal(),
+                Proposal::File(_) | Proposal::Sync(_) | Proposal::Definitions(_) => internal(),
             },
             PolicyRequest::Advance => FILTERED,
-            PolicyRequest::Configure(_) => internal(),
+            PolicyRequest::Configure(_) | PolicyRequest::Sync(_) => internal(),
         }
     }
 

@@ -1,5 +1,7 @@
-//! Users that come and go. Entries name a user by its name, so a new user of that name has them. It gets no session of the former one.
+//! Users that come and go. Entries name a user by its name, so a new user of that name has them. It gets no session of the former one,
+//! unless it returns to the configuration file with the same credentials (USR-6).
 
+use crate::admin::RemovedUser;
 use crate::broker::Broker;
 use crate::session::manager::SessionManager;
 use crate::state::State;
@@ -7,15 +9,20 @@ use crate::topic::network::register::Register;
 use crate::topic::network::register_of;
 use postroad_access::Person;
 use postroad_model::definition::Noun;
-use postroad_model::login::user_name;
-use postroad_record::{Fact, SubscriptionGeneration};
-use std::collections::BTreeMap;
+use postroad_model::login::{PRINCIPAL_SEPARATOR, user_name};
+use postroad_record::{Fact, SubscriptionGeneration, UserIdentity};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The end of a deleted user's name in its sessions and subscriptions. No user can have such a name.
 pub(super) const DELETED: &str = "|deleted";
 
 /// Entries that a warning names.
 const NAMED: usize = 10;
+
+/// The former name of a principal that stands for a deleted user.
+pub(crate) fn removed_user(principal: &str) -> Option<&str> {
+    user_name(principal).strip_suffix(DELETED)
+}
 
 impl Broker {
     /// Marks the sessions and subscriptions of a deleted user, so that no new user owns them. The entries for the name still apply.
@@ -25,7 +32,12 @@ impl Broker {
         if !state.was_deleted(user) {
             return;
         }
-        let former = format!("{user}{DELETED}");
+        let verifier = state.facts.identities.get(user).map(|it| it.verifier.clone());
+        // Each removal gets its own principal, so that users who have shared a name get back only what was theirs.
+        let mut former = format!("{user}{DELETED}");
+        if verifier.is_some() {
+            former = format!("{former}{PRINCIPAL_SEPARATOR}{}.{}", state.now.wall, state.definitions_changed);
+        }
         // Users of this name at other brokers keep a network subscription, so only this broker notes the loss.
         let registers = state.objects.values().filter_map(|object| register_of(state, object));
         let (lost, kept): (Vec<_>, Vec<_>) = registers.partition(|it| it.user == user && !it.is_shared);
@@ -43,16 +55,77 @@ impl Broker {
         if !own.is_empty() {
             tracing::warn!(
                 user,
-                "user deleted: its subscriptions keep their backlog, but a new user with the same name can't resume them"
+                "user deleted: its subscriptions keep their backlog, but a user with the same name and other credentials can't resume them"
             );
         }
         for key in own {
             self.set_principal(key, former.clone());
         }
+        if let Some(verifier) = verifier {
+            let disowned = notes.iter().filter_map(|(id, it)| Some((id.clone(), (*it)?))).collect();
+            self.set_identity(&former, Some(UserIdentity { verifier, disowned }));
+        }
         for (subscription, generation) in notes {
             self.storage.record_fact(Fact::Disowned { subscription, generation });
         }
         SessionManager::new(self).change_user(user, &former);
+    }
+
+    fn set_identity(&mut self, principal: &str, identity: Option<UserIdentity>) {
+        if self.storage.state.facts.identities.get(principal) != identity.as_ref() {
+            self.storage.record_fact(Fact::UserIdentity { principal: principal.to_owned(), identity });
+        }
+    }
+
+    /// Stores the verifiers of a file that is about to be applied, and gives returning users what they owned.
+    pub(crate) fn identify_users(&mut self, verifiers: BTreeMap<String, String>, returned: &[String]) {
+        // If the file is not applied after all, the next one must disown these users again.
+        let known = &self.storage.state.facts.file_users;
+        let users: BTreeSet<&String> = known.iter().chain(verifiers.keys()).collect();
+        if users.len() > known.len() {
+            self.storage.record_fact(Fact::FileUsers(users.into_iter().cloned().collect()));
+        }
+        for (user, verifier) in verifiers {
+            self.set_identity(&user, Some(UserIdentity { verifier, disowned: BTreeMap::new() }));
+            self.storage.work.end_long_step();
+        }
+        for principal in returned {
+            self.reinstate(principal);
+            self.storage.work.end_long_step();
+        }
+        let state = &self.storage.state;
+        let owners: BTreeSet<String> = state.removed_users().into_iter().map(|it| it.principal).collect();
+        let unused =
+            state.facts.identities.keys().filter(|it| removed_user(it).is_some() && !owners.contains(*it));
+        for principal in unused.cloned().collect::<Vec<_>>() {
+            self.set_identity(&principal, None);
+        }
+    }
+
+    /// Undoes [`Self::disown`].
+    fn reinstate(&mut self, former: &str) {
+        let state = &self.storage.state;
+        let Some((user, identity)) = removed_user(former).zip(state.facts.identities.get(former).cloned())
+        else {
+            return;
+        };
+        let own = state
+            .objects
+            .values()
+            .filter(|it| it.settings.topics.as_ref().is_some_and(|it| it.user == former));
+        for key in own.map(|object| object.key).collect::<Vec<_>>() {
+            self.set_principal(key, user.to_owned());
+        }
+        for (subscription, generation) in identity.disowned {
+            if self.storage.state.facts.disowned.get(&subscription) == Some(&generation) {
+                self.storage.record_fact(Fact::Disowned { subscription, generation: None });
+            }
+        }
+        SessionManager::new(self).change_user(former, user);
+        tracing::info!(
+            user,
+            "user restored with the same credentials: it can resume its sessions and subscriptions"
+        );
     }
 
     /// Disowns the users who have left the configuration file, also while the broker was stopped.
@@ -63,6 +136,9 @@ impl Broker {
         if state.facts.file_users != users {
             for user in state.facts.file_users.clone() {
                 self.disown(&user);
+                if users.binary_search(&user).is_err() {
+                    self.set_identity(&user, None);
+                }
             }
             self.storage.record_fact(Fact::FileUsers(users));
         }
@@ -74,6 +150,25 @@ const fn generation(register: &Register) -> SubscriptionGeneration {
 }
 
 impl State {
+    /// The removed users of the file that still own a session or a subscription.
+    pub(crate) fn removed_users(&self) -> Vec<RemovedUser> {
+        let subscribers =
+            self.objects.values().filter_map(|it| Some(it.settings.topics.as_ref()?.user.as_str()));
+        let owners: BTreeSet<&str> =
+            subscribers.chain(self.sessions.users()).filter(|it| removed_user(it).is_some()).collect();
+        let removed = self.facts.identities.iter().filter_map(|(principal, identity)| {
+            let name = removed_user(principal)?.to_owned();
+            let is_owner = owners.contains(principal.as_str())
+                || identity.disowned.iter().any(|(id, it)| self.facts.disowned.get(id) == Some(it));
+            is_owner.then(|| RemovedUser {
+                name,
+                principal: principal.clone(),
+                verifier: identity.verifier.clone(),
+            })
+        });
+        removed.collect()
+    }
+
     /// Whether the owner of a network subscription was deleted at this broker.
     pub(crate) fn is_disowned(&self, register: &Register) -> bool {
         self.facts.disowned.get(&register.id()) == Some(&generation(register))

@@ -75,6 +75,24 @@ impl Broker {
         }
     }
 
+    /// Attaches a bridge to a subscription whose backlog it still has to forward.
+    pub(crate) fn open_leftover(
+        &mut self,
+        conn: ConnId,
+        link: LinkNo,
+        object: ObjectKey,
+        spec: &ConsumerSpec,
+    ) {
+        if let Err(refusal) = self.take_over(object) {
+            return self.storage.work.refuse_link(conn, link, refusal);
+        }
+        let store = self.storage.state.objects[&object].store;
+        let consumer = self.attach(conn, link, store, &Place::Object(object), spec, None);
+        let resolved = self.storage.state.resolved_for(store, None);
+        let after = self.storage.work.step_for_attach();
+        self.storage.work.emit(after, Effect::ConsumerOpened { conn, link, consumer, resolved });
+    }
+
     /// Attaches a consumer to one destination. A refused one leaves no auto-created store behind.
     pub(super) fn attach_consumer(
         &mut self,

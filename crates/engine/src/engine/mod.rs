@@ -405,6 +405,7 @@ impl Engine {
             Task::Trigger(queue) => crate::trigger::run(&mut self.broker, queue),
             Task::Sessions => SessionManager::new(&mut self.broker).run(),
             Task::ClockSteps => self.review_clock_steps(),
+            Task::Leftovers => crate::manage::leftovers::sweep(&mut self.broker),
             Task::Retire => retire::go_on_retiring(self),
             Task::ApplyPolicies => crate::manage::policies::apply_some(&mut self.broker),
             Task::Replenish(producer) => {

@@ -365,7 +365,9 @@ impl State {
         }
         let Some(filter) = self.filter_for(key, number) else { return true };
         // A message that can't be read any more goes on, for somebody to see.
-        let Some(message) = self.bodies.get(event.body) else { return true };
+        let Some(message) = self.bodies.get(event.body) else {
+            return filter.source() != super::LEFTOVER_FILTER;
+        };
         self.turn.passes(filter, &View::new(message, event))
     }
 

@@ -18,11 +18,12 @@ use crate::topic::kept::{kept_for, kept_queue};
 use crate::topic::{distant, kept};
 use postroad_api::JoinState;
 use postroad_model::address::{Address, Kind};
+use postroad_model::definition::Noun;
 use postroad_model::id::{BrokerId, EventId, JoinKey, StoreKey};
 use postroad_model::name::normalise_channel_name;
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::settings::{JoinRole, JoinSettings, OnBlock};
-use postroad_record::{MadeBy, Record};
+use postroad_record::{Fact, MadeBy, Record};
 use postroad_selector::Selector;
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -32,6 +33,10 @@ const RETRY_MS: (u64, u64) = (100, 30_000);
 
 /// Events of one step at most, whatever the settings say: no step is larger than what a turn may cost.
 const MAX_BATCH: u32 = 1_000;
+
+/// The filter of a join that has left the configuration file. It passes no later event, and its backlog keeps the earlier filter (FIL-4).
+/// Earlier releases therefore treat such a join alike.
+pub(crate) const LEFTOVER_FILTER: &str = "'removed from the configuration file' = ''";
 
 /// Why a join does not forward.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,6 +57,8 @@ pub(crate) enum Stop {
     NoDeadLetter,
     /// A standby whose primary runs.
     Standby,
+    /// The join that it replaces has earlier events for the same destination.
+    Predecessor,
 }
 
 impl Stop {
@@ -66,6 +73,7 @@ impl Stop {
             Self::DiskFull => (JoinState::Blocked, "disk-full"),
             Self::NoDeadLetter => (JoinState::Blocked, "no-dead-letter"),
             Self::Standby => (JoinState::Standby, "primary-running"),
+            Self::Predecessor => (JoinState::Blocked, "predecessor-backlog"),
         }
     }
 }
@@ -117,6 +125,11 @@ pub(crate) struct Join {
 }
 
 impl Join {
+    /// Whether it has left the configuration file, and ends with its backlog.
+    pub(crate) fn is_leftover(&self) -> bool {
+        self.settings.filter.as_deref() == Some(LEFTOVER_FILTER)
+    }
+
     /// A new join.
     #[must_use]
     pub(crate) fn new(
@@ -205,7 +218,9 @@ impl Broker {
     /// A join that was to be drained has nothing more to forward: it goes. True if it has to wait for events that were
     /// not offered yet.
     fn finish_draining(&mut self, key: JoinKey) -> bool {
-        let Some(join) = self.storage.state.joins.get(&key).filter(|join| join.draining.is_some()) else {
+        let Some(join) =
+            self.storage.state.joins.get(&key).filter(|join| join.draining.is_some() || join.is_leftover())
+        else {
             return false;
         };
         let (source, archive) = (join.source, join.settings.archive);
@@ -260,6 +275,10 @@ impl Broker {
             self.storage.pass_spool(join.source, key, EventId::MAX);
         }
         let queue = flow::joins::queue_of(&self.storage.state, key);
+        if self.storage.state.leftover_joins.contains(&key) {
+            let name = self.storage.state.joins[&key].name.clone();
+            self.storage.record_fact(Fact::Configured { noun: Noun::Join, name, settings: None });
+        }
         self.storage.record(Record::JoinDeleted { join: key }, true);
         if let Some(queue) = queue {
             self.delete_store_now(queue);
@@ -287,6 +306,7 @@ impl Storage {
         let source = join.source;
         stays::note_copies(self, &join.settings);
         self.state.join_names.insert(join.name.clone(), key);
+        self.state.leftover_joins.extend(join.is_leftover().then_some(key));
         self.state.joins.insert(key, join);
         distant::file_join(self, key, true);
         routing::interest::note_subscribers(self, source);
@@ -301,6 +321,7 @@ impl Storage {
         distant::file_join(self, key, false);
         let Some(join) = self.state.joins.remove(&key) else { return };
         self.state.join_names.remove(&join.name);
+        self.state.leftover_joins.remove(&key);
         stays::note_copies(self, &join.settings);
         self.drop_reader(join.reader);
         if let Some(source) = self.state.store_mut(join.source) {
@@ -346,6 +367,12 @@ impl Storage {
                 None => self.unpark(reader, 0),
             }
         }
+        if settings.filter.as_deref() == Some(LEFTOVER_FILTER) {
+            self.bequeath(key);
+            self.state.leftover_joins.insert(key);
+        } else {
+            self.state.leftover_joins.remove(&key);
+        }
         if has_new_filter {
             let at = self.state.join_position(key);
             self.state.leave_tail(reader);
@@ -384,6 +411,10 @@ impl Storage {
         if join.draining.is_none() {
             if !join.settings.enabled {
                 return Err(Stop::Paused);
+            }
+            if self.state.has_predecessor(join) {
+                self.work.wake_by(self.state.now.mono.saturating_add(RETRY_MS.0), Task::Join(key));
+                return Err(Stop::Predecessor);
             }
             if join.settings.role == JoinRole::Standby && self.primary_runs(key) {
                 return Err(Stop::Standby);
@@ -603,7 +634,21 @@ impl State {
     /// ids say nothing of where the standby is.
     fn primary_of(&self, join: &Join) -> Option<&Join> {
         let name = join.settings.standby_for.as_ref().filter(|_| join.settings.role == JoinRole::Standby)?;
-        self.joins.get(self.join_names.get(name)?).filter(|primary| primary.source == join.source)
+        self.joins
+            .get(self.join_names.get(name)?)
+            .filter(|primary| primary.source == join.source && !primary.is_leftover())
+    }
+
+    /// Whether a renamed join must wait for the backlog under its former name, to keep the order.
+    fn has_predecessor(&self, join: &Join) -> bool {
+        let own = &join.settings;
+        self.leftover_joins.range(..join.key).map(|key| &self.joins[key]).any(|earlier| {
+            let other = &earlier.settings;
+            other.enabled
+                && earlier.stop != Some(Stop::Standby)
+                && (earlier.source, &other.destination, &other.via)
+                    == (join.source, &own.destination, &own.via)
+        })
     }
 
     /// Whether a stopped join holds up the publishers of its source (`on_block`).

@@ -15,8 +15,8 @@ use crate::state::State;
 use crate::storage::Storage;
 use crate::store::origins::Verdict;
 use crate::topic::kept::{self, AT_ONCE, Rescue};
-use crate::topic::{heir, publish};
-use postroad_model::id::{BrokerId, EventId, StoreKey};
+use crate::topic::{heir, missed, publish};
+use postroad_model::id::{BrokerId, EventId, ObjectKey, StoreKey};
 use postroad_model::name::check_broker_name;
 use postroad_network::Key;
 use postroad_record::{Extra, Fact, StoredEvent};
@@ -31,6 +31,10 @@ pub(crate) struct Backfill {
     /// The brokers that were due at the last tick. One that has just started may need a moment to announce all its filters.
     complete: BTreeSet<BrokerId>,
     pass: Pass,
+    /// The key of the next named object when [`missed`] last looked at all of them.
+    pub(crate) enrolled: Option<ObjectKey>,
+    /// Whether a subscription may have missed publications that it has not got yet.
+    pub(crate) is_serving: bool,
 }
 
 /// One pass through the kept publications.
@@ -69,6 +73,15 @@ fn set_own_filter(storage: &mut Storage, hub: BrokerId, filter: &str, is_own: bo
 
 pub(super) fn is_own_filter(state: &State, hub: BrokerId, filter: &str) -> bool {
     state.facts.hub_filters.contains(&(hub, filter.to_owned()))
+}
+
+/// Whether a leaf has reported that the predecessor had durable subscribers of its own for a topic.
+pub(crate) fn was_subscribed(state: &State, topic: &str) -> bool {
+    state
+        .facts
+        .hub_filters
+        .iter()
+        .any(|(hub, filter)| is_predecessor(state, *hub) && postroad_topics::matches(filter, topic))
 }
 
 /// A broker with a new id has this name. A leaf notes the earlier ones, which it reports to that broker.
@@ -125,7 +138,7 @@ pub(crate) fn pass_on(broker: &mut Broker, is_tick: bool) -> bool {
     if is_tick && broker.storage.state.links.rosters.has_predecessor {
         begin_pass(&mut broker.storage.state, false);
     }
-    continue_pass(broker)
+    continue_pass(broker) | missed::serve(broker, is_tick)
 }
 
 /// As [`pass_on`], before the predecessor is retired. Unreachable brokers get their publications too.
@@ -198,7 +211,7 @@ fn late_copy(state: &State, event: &StoredEvent) -> Option<StoredEvent> {
     Some(StoredEvent { extra: Some(Arc::new(extra)), ..event.clone() })
 }
 
-fn has_durable_subscriber(state: &State, event: &StoredEvent) -> bool {
+pub(crate) fn has_durable_subscriber(state: &State, event: &StoredEvent) -> bool {
     let Some(topic) = kept::topic_of(event) else { return false };
     let is_durable = |key: &ReaderKey| {
         state.readers[*key].who.object().is_some_and(|object| state.objects[&object].settings.persistent)
@@ -233,8 +246,11 @@ fn publish_again(broker: &mut Broker, queue: StoreKey, pass: &mut Pass) -> bool 
         else {
             continue;
         };
-        let (store, mut copy) = publish::place_by_topic(state, log, copy);
-        if matches!(broker.arrive(store, &mut copy), Arrival::NoRoom(_)) {
+        let (store, copy) = publish::place_by_topic(state, log, copy);
+        let arrival = broker.arrive(store, &mut copy.clone());
+        if matches!(arrival, Arrival::Stored(_)) {
+            missed::keep(broker, &copy, false);
+        } else if matches!(arrival, Arrival::NoRoom(_)) {
             // The next pass begins with the next tick.
             broker.storage.state.links.backfill.objects = 0;
             return false;

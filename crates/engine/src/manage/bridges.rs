@@ -7,7 +7,7 @@ use crate::client::{Conn, bridge_of, bridge_positions};
 use crate::command::{BRIDGE_PROTOCOL, BridgeRequest, Client, ConnId, ConsumerSource, ConsumerSpec};
 use crate::effect::{BridgeNews, Effect, Step};
 use crate::engine::Engine;
-use crate::manage::{configure, definitions};
+use crate::manage::{configure, definitions, leftovers};
 use crate::state::State;
 use crate::store::Store;
 use crate::topic::{echo, retained, settings};
@@ -19,7 +19,7 @@ use postroad_model::definition::{
 use postroad_model::id::{ObjectKey, StoreKey, WallMs};
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::settings::PublisherDedupe;
-use postroad_record::{MadeBy, Owner, Record};
+use postroad_record::{Fact, Leftover, MadeBy, Owner, Record};
 use postroad_resolver::{Ask, Intent, Place, resolve};
 
 /// The connection in whose name the engine makes the subscriptions of a bridge. No socket has it.
@@ -49,10 +49,11 @@ pub(super) fn define(
     crate::link::leaf::check_bridge(&broker.storage.state, name, &settings)?;
     let keys = settings.position_keys();
     let inherited = before.as_ref().map(|before| settings.inherited_positions(before)).unwrap_or_default();
-    let created = definitions::define(&mut broker.storage, name, settings.wrap(), made_by)?;
+    let created = definitions::define(&mut broker.storage, name, settings.clone().wrap(), made_by)?;
     if let Some(before) = before.filter(|_| !is_same) {
         hang_up(broker, name);
         unsubscribe(broker, name, before.outlets().iter().filter(|outlet| !outlets.contains(outlet)));
+        hand_over(broker, name, &before, &settings);
     }
     for (key, earlier_keys) in inherited {
         bridge_positions::inherit(&mut broker.storage, name, key, &earlier_keys);
@@ -99,11 +100,76 @@ fn subscription(state: &State, name: &str, outlet: &Outlet) -> Option<ObjectKey>
 fn unsubscribe<'a>(broker: &mut Broker, name: &str, outlets: impl Iterator<Item = &'a Outlet>) {
     for outlet in outlets {
         let Some(key) = subscription(&broker.storage.state, name, outlet) else { continue };
-        if let (messages @ 1.., _) = backlog_of(&broker.storage.state, key) {
-            tracing::warn!(bridge = name, from = %outlet.address, messages, "bridge rule was removed: deleting its backlog");
+        if !leftovers::keep(broker, key, Noun::Bridge, name) {
+            broker.delete_object_now(key);
         }
-        broker.delete_object_now(key);
     }
+}
+
+/// The bridge that owns a subscription.
+pub(super) fn owner_of(state: &State, key: ObjectKey) -> Option<&str> {
+    let Owner::Client(client) = &state.objects[&key].owner else { return None };
+    client.strip_prefix(BRIDGE_CLIENT)
+}
+
+/// The outlet that forwards the backlog of an earlier one: the same, or a new one whose rule differs only in its filter or selector.
+fn successor(outlet: &Outlet, before: &BridgeSettings, after: &BridgeSettings) -> Option<Outlet> {
+    let targets = |it: &BridgeSettings| -> Vec<String> {
+        let sent = it.send.iter().map(|rule| rule.target().to_owned());
+        sent.chain(it.topics_out().map(|topics| format!("{}|{}", topics.local_prefix, topics.remote_prefix)))
+            .collect()
+    };
+    let (earlier, later) = (before.outlets(), after.outlets());
+    if later.contains(outlet) {
+        return Some(outlet.clone());
+    }
+    let target = targets(before).swap_remove(earlier.iter().position(|it| it == outlet)?);
+    let mut candidates = later.into_iter().zip(targets(after));
+    candidates
+        .find(|(it, to)| *to == target && !earlier.contains(it) && it.served_broker().is_none())
+        .map(|(it, _)| it)
+}
+
+/// Gives the backlogs of changed rules to their successors.
+fn hand_over(broker: &mut Broker, name: &str, before: &BridgeSettings, after: &BridgeSettings) {
+    for outlet in before.outlets() {
+        for object in leftovers::before(&broker.storage.state, Noun::Bridge, name, &outlet.subscription) {
+            if let Some(next) = successor(&outlet, before, after) {
+                let leftover = Leftover {
+                    successor: next.subscription,
+                    ..broker.storage.state.facts.leftovers[&object].clone()
+                };
+                broker.storage.record_fact(Fact::Leftover { object, leftover: Some(leftover) });
+            }
+        }
+    }
+}
+
+/// The subscriptions of a bridge that no rule would forward with new settings, or after its deletion.
+pub(super) fn dropped(state: &State, name: &str, after: Option<&BridgeSettings>) -> Vec<ObjectKey> {
+    subscriptions_of(state, name, |outlet, before| {
+        after.is_none_or(|after| successor(outlet, before, after).is_none())
+    })
+}
+
+/// The subscriptions of the rules that new settings remove or change.
+pub(super) fn replaced(state: &State, name: &str, after: &BridgeSettings) -> Vec<ObjectKey> {
+    let kept = after.outlets();
+    subscriptions_of(state, name, |outlet, _| !kept.contains(outlet))
+}
+
+fn subscriptions_of(
+    state: &State,
+    name: &str,
+    is_meant: impl Fn(&Outlet, &BridgeSettings) -> bool,
+) -> Vec<ObjectKey> {
+    let Some(held) = configure::plain::<BridgeSettings>(state, name) else { return Vec::new() };
+    let mut found = Vec::new();
+    for outlet in held.outlets().iter().filter(|outlet| is_meant(outlet, held)) {
+        found.extend(leftovers::before(state, Noun::Bridge, name, &outlet.subscription));
+        found.extend(subscription(state, name, outlet));
+    }
+    found
 }
 
 /// A new channel may be one that a bridge has named before.
@@ -230,7 +296,13 @@ pub(crate) fn perform(broker: &mut Broker, conn: ConnId, request: BridgeRequest)
                 false => Err(Refusal::new(Code::IllegalState, name, "the bridge was stopped or altered")),
             };
             match spec {
-                Ok(spec) => broker.open_consumer(conn, link, &spec),
+                Ok(spec) => {
+                    match leftovers::before(state, Noun::Bridge, name, &outlet.subscription).first() {
+                        // Its deletion detaches the bridge, which then comes back for the next subscription.
+                        Some(&earlier) => broker.open_leftover(conn, link, earlier, &spec),
+                        None => broker.open_consumer(conn, link, &spec),
+                    }
+                }
                 Err(refusal) => broker.storage.work.refuse_link(conn, link, refusal),
             }
             for &consumer in broker.clients.conns[&conn].consumers.iter() {
@@ -275,7 +347,8 @@ fn backlog_of(state: &State, key: ObjectKey) -> Backlog {
     let object = &state.objects[&key];
     let unread = || {
         let (log, low) = (&state.store(object.store)?.log, state.readers.get(object.reader)?.lowest_need()?);
-        Some((log.len_from(low), log.first_from(low).map(|entry| entry.event().arrived)))
+        let later = state.facts.leftovers.get(&key).map_or(0, |it| log.len_from(low.max(it.last + 1)));
+        Some((log.len_from(low) - later, log.first_from(low).map(|entry| entry.event().arrived)))
     };
     let (count, oldest) = state.backlog(key).map(backlog_in).or_else(unread).unwrap_or_default();
     let (kept, oldest_kept) = state.kept_for(object.reader);
@@ -312,7 +385,12 @@ pub(super) fn view(state: &State, name: &str, settings: &BridgeSettings) -> Brid
     let targets = targets.chain(settings.topics_out().map(|topics| topics.remote()));
     for (outlet, to) in settings.outlets().into_iter().zip(targets) {
         let own = subscription(state, name, &outlet).map(|key| backlog_of(state, key));
-        let (waiting, oldest) = own.or_else(|| backlog_at(state, &outlet)).unwrap_or_default();
+        let (mut waiting, mut oldest) = own.or_else(|| backlog_at(state, &outlet)).unwrap_or_default();
+        for key in leftovers::before(state, Noun::Bridge, name, &outlet.subscription).into_iter().rev() {
+            let (count, arrived) = backlog_of(state, key);
+            waiting += count;
+            oldest = arrived.or(oldest);
+        }
         view.oldest_ms = view.oldest_ms.max(oldest.map(|arrived| state.now.wall.saturating_sub(arrived)));
         let (from, subscribes) = (outlet.address, own.is_some());
         view.flows.push(BridgeFlowView {

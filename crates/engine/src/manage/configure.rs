@@ -1,14 +1,12 @@
 //! Definitions of the configuration file, and where the broker runs differently ([`postroad_api::Written`] gives the
 //! rule).
 
-use crate::admin::{Change, OWN, Response, Undo, Written, changed, settled};
+use crate::admin::{Change, OWN, OnLoss, Response, Step, Thing, Undo, Written, changed, settled};
 use crate::broker::Broker;
 use crate::channel::named_object::Object;
 use crate::engine::Engine;
 use crate::join::Join;
-use crate::manage::{
-    compare, definitions, joins, links, object_changes, objects, policies, stores, topics, views,
-};
+use crate::manage::{compare, joins, links, object_changes, objects, plan, policies, stores, topics, views};
 use crate::state::State;
 use crate::state::inherit::{Heir, POLICY_LEVEL};
 use crate::storage::Storage;
@@ -159,10 +157,10 @@ impl Words {
     }
 }
 
-/// Takes what the file says anew.
-pub(super) fn configure_thing(broker: &mut Broker, written: Written) -> Result<Response, Refusal> {
+/// Applies what is new in a definition of the file. Returns whether it was created, and the changed settings.
+pub(super) fn configure_thing(broker: &mut Broker, written: Written) -> Result<(bool, Vec<Change>), Refusal> {
     let Some(words) = Words::if_new(&broker.storage.state, &written) else {
-        return Ok(Response::Configured { created: false, changes: Vec::new() });
+        return Ok((false, Vec::new()));
     };
     let Written { noun, name, .. } = written;
     let (created, changes) = match noun {
@@ -187,7 +185,7 @@ pub(super) fn configure_thing(broker: &mut Broker, written: Written) -> Result<R
         }
     };
     words.record(&mut broker.storage, noun, name);
-    Ok(Response::Configured { created, changes })
+    Ok((created, changes))
 }
 
 /// The definition that the file's words want for an existing store, before its inherited values are resolved.
@@ -293,27 +291,18 @@ fn configure_join(broker: &mut Broker, name: &str, words: &Words) -> Result<(boo
     Ok((false, changed(&running, &settings)))
 }
 
-/// Forgets what the file said of a thing. What holds messages stays; the rest goes with its definition.
-pub(super) fn unconfigure(engine: &mut Engine, noun: Noun, name: &str) -> Response {
-    if said(engine.state(), noun, name).is_none() {
-        return Response::Unconfigured { deleted: false, stays: false, not_forwarded: 0 };
+/// An embedding application releases a definition of the file, and gives up the backlog of a join or bridge.
+pub(super) fn unconfigure(engine: &mut Engine, noun: Noun, name: String) -> Result<Response, Refusal> {
+    if said(engine.state(), noun, &name).is_none() {
+        return Ok(Response::Unconfigured { deleted: false, stays: false, not_forwarded: 0 });
     }
-    let name = name.to_owned();
-    let join = engine.state().join_names.get(&name).copied().filter(|_| noun == Noun::Join);
-    let stays = matches!(noun, Noun::Queue | Noun::Channel | Noun::NamedObject | Noun::Stream)
-        && exists(engine.state(), noun, &name);
-    let is_defined = engine.state().definitions.contains_key(&(noun, name.clone()));
-    let in_doubt = Some(noun).filter(|noun| *noun == Noun::Link && is_defined);
-    let in_doubt = in_doubt.and_then(|_| links::check_nothing_in_doubt(engine.state(), &name).err());
-    if let Some(refusal) = &in_doubt {
-        tracing::warn!(link = %name, error = %refusal, "keeping a link that was removed from the configuration file");
-    } else if is_defined {
-        definitions::undefine(engine, noun, &name);
-    }
-    let (is_defined, stays) = (is_defined && in_doubt.is_none(), stays || in_doubt.is_some());
-    engine.storage().record_fact(Fact::Configured { noun, name, settings: None });
-    let not_forwarded = join.map_or(0, |join| engine.broker.delete_join_now(join));
-    Response::Unconfigured { deleted: join.is_some() || is_defined, stays, not_forwarded }
+    let effect = plan::apply(engine, Step::Release(Thing { noun, name }), OnLoss::Discard)?;
+    let not_forwarded = effect.discards.iter().map(|it| it.messages).sum();
+    Ok(Response::Unconfigured {
+        deleted: !effect.deleted.is_empty(),
+        stays: !effect.kept.is_empty(),
+        not_forwarded,
+    })
 }
 
 /// Whether the broker has a definition of this kind and name.
@@ -334,7 +323,8 @@ pub(super) fn said<'a>(state: &'a State, noun: Noun, name: &str) -> Option<&'a F
 
 /// Refuses an operator's change of what the file defines, if the file is law here.
 pub(super) fn check_changeable(state: &State, noun: Noun, name: &str) -> Result<(), Refusal> {
-    if state.settings.changes == Changes::Allow || said(state, noun, name).is_none() {
+    let is_leftover = noun == Noun::Join && join_named(state, name).is_some_and(Join::is_leftover);
+    if state.settings.changes == Changes::Allow || is_leftover || said(state, noun, name).is_none() {
         return Ok(());
     }
     let text = format!(

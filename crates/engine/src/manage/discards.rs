@@ -1,6 +1,6 @@
 //! Counts the stored messages that a change of settings would expire or evict, before the change is made (POL-5).
 
-use crate::admin::{Declared, Discard, Proposal, Response, SettingsView, StoreKind};
+use crate::admin::{Discard, Proposal, Response, SettingsView, StoreKind, Written};
 use crate::manage::configure::{self, Words};
 use crate::manage::{policies, stores};
 use crate::state::State;
@@ -8,7 +8,7 @@ use crate::state::inherit::Resolver;
 use crate::store::Store;
 use crate::store::event_log::EventLog;
 use postroad_model::compatibility::Behaviour;
-use postroad_model::definition::PolicyTarget;
+use postroad_model::definition::{Noun, PolicyTarget};
 use postroad_model::id::{EventId, StoreKey, WallMs};
 use postroad_model::inherit::{Policies, Policy, Rules};
 use postroad_model::refusal::Refusal;
@@ -21,7 +21,10 @@ const PAGE: usize = 256;
 pub(super) fn count(state: &State, proposal: &Proposal, from: StoreKey) -> Result<Response, Refusal> {
     let (proposed, defaults, file) = match proposal {
         Proposal::Store(name, settings) => return Ok(of_one_store(state, name, settings)),
-        Proposal::File(file) => (Some(policies::after_reload(state, file)?), &file.defaults, Some(&**file)),
+        Proposal::File(file) | Proposal::Sync(file) => {
+            let policies = policies::after_reload(state, file, matches!(proposal, Proposal::Sync(_)))?;
+            (Some(policies), &file.defaults, Some(&**file))
+        }
         Proposal::Definitions(file) => (None, &state.settings.defaults, Some(&**file)),
         Proposal::Policy(name, policy) => {
             let mut all = policies::running(state);
@@ -41,7 +44,8 @@ pub(super) fn count(state: &State, proposal: &Proposal, from: StoreKey) -> Resul
     };
     let mut stores = state.stores.awake_from(from);
     let page = stores.by_ref().take(PAGE).filter(|store| !store.log.is_empty());
-    let items = page.filter_map(|store| of_store(resolver, file, store)).collect();
+    let written = |store: &Store| file?.definitions.get(&(stores::noun_of(store), store.name.to_string()));
+    let items = page.filter_map(|store| of_store(resolver, written(store), store)).collect();
     Ok(Response::Discards { items, next: stores.next().map(|store| store.key) })
 }
 
@@ -56,11 +60,20 @@ fn of_one_store(state: &State, name: &str, settings: &SettingsView) -> Response 
     Response::Discards { items: found.into_iter().collect(), next: None }
 }
 
-fn of_store(proposed: Resolver<'_>, file: Option<&Declared>, store: &Store) -> Option<Discard> {
+/// The messages that a definition of the file would discard, under the policies in force.
+pub(super) fn of_definition(state: &State, written: &Written) -> Option<Discard> {
+    let names = match written.noun {
+        Noun::Queue => &state.queues,
+        Noun::Channel => &state.channels,
+        _ => return None,
+    };
+    let store = state.stores.if_awake(*names.get(written.name.as_str())?).filter(|it| !it.log.is_empty())?;
+    of_store(state.resolver(), Some(written), store)
+}
+
+fn of_store(proposed: Resolver<'_>, written: Option<&Written>, store: &Store) -> Option<Discard> {
     let state = proposed.state;
     state.heir(store)?;
-    let written =
-        file.and_then(|file| file.definitions.get(&(stores::noun_of(store), store.name.to_string())));
     let words = written.and_then(|written| Words::if_new(state, written));
     let is_undoing = words.as_ref().is_some_and(|words| words.is_undoing);
     // A definition that is refused changes nothing.

@@ -15,16 +15,19 @@ pub(crate) mod discards;
 mod drain;
 mod excerpt;
 mod export;
+pub(crate) mod holdings;
 mod interest;
 pub(crate) mod jobs;
 pub(crate) mod joins;
 mod kept_readers;
+pub(crate) mod leftovers;
 pub(crate) mod links;
 mod monitor;
 pub(crate) mod network;
 mod object_changes;
 pub(crate) mod object_pages;
 mod objects;
+mod plan;
 pub(crate) mod policies;
 mod publications;
 pub(crate) mod retire;
@@ -192,6 +195,7 @@ fn carry_out(
         Request::DeleteDefinition { noun, name } => definitions::delete_definition(engine, noun, name)?,
         Request::Interest(request) => interest::answer_interest(engine.state(), request)?,
         Request::Console(ConsoleRequest::Monitor(request)) => monitor::answer(broker, request, by)?,
+        Request::Plan(request) => plan::answer(engine, request, by)?,
         other => return carry_out_for_broker(engine, reply, other),
     }))
 }
@@ -225,8 +229,11 @@ fn carry_out_for_broker(
         }
         Request::Topic(request) => look::answer_about_topics(&mut engine.broker, request)?,
         Request::Network(request) => return routes::answer_network(engine, reply, request),
-        Request::Configure(written) => configure::configure_thing(&mut engine.broker, *written)?,
-        Request::Unconfigure { noun, name } => configure::unconfigure(engine, noun, &name),
+        Request::Configure(written) => {
+            let (created, changes) = configure::configure_thing(&mut engine.broker, *written)?;
+            Response::Configured { created, changes }
+        }
+        Request::Unconfigure { noun, name } => configure::unconfigure(engine, noun, name)?,
         Request::Policy(request) => policies::answer(&mut engine.broker, request)?,
         Request::Compare(definitions) => compare::compare_all(engine.state(), &definitions),
         Request::Export { after } => export::page(engine.state(), after.as_ref()),

@@ -188,7 +188,7 @@ fn seek_object(broker: &mut Broker, key: ObjectKey, to: EventId) -> Result<(), R
     Ok(())
 }
 
-fn set_object(
+pub(super) fn set_object(
     broker: &mut Broker,
     object: ObjectKey,
     name: String,
@@ -213,7 +213,7 @@ fn enable_object(broker: &mut Broker, key: ObjectKey, enabled: bool) {
     broker.storage.work.schedule(queue.map_or(Task::Feed(reader), Task::Dispatch));
 }
 
-fn detach_consumers(broker: &mut Broker, key: ObjectKey) {
+pub(super) fn detach_consumers(broker: &mut Broker, key: ObjectKey) {
     let Some(object) = broker.storage.state.objects.get(&key) else { return };
     let (name, reader) = (object.name.clone(), broker.storage.state.readers.get(object.reader));
     let alone = reader.and_then(|reader| reader.consumer);
@@ -227,7 +227,7 @@ fn detach_consumers(broker: &mut Broker, key: ObjectKey) {
 }
 
 /// Refuses to change an object whose events somebody has.
-fn check_unused(state: &State, object: &Object, verb: &str) -> Result<(), Refusal> {
+pub(super) fn check_unused(state: &State, object: &Object, verb: &str) -> Result<(), Refusal> {
     let reader = state.readers.get(object.reader).map_or(0, |reader| reader.delivered());
     let queue = state.backlog(object.key).and_then(Store::queue).map_or(0, |queue| queue.delivered);
     if state.consumer_of(object.key).is_none() && reader + queue == 0 {

@@ -42,7 +42,10 @@ pub(super) fn answer(broker: &mut Broker, request: PolicyRequest) -> Result<Resp
             state.level = actual;
             counted
         }
-        PolicyRequest::Configure(file) => configure_all(broker, &file).map(Response::PoliciesConfigured),
+        PolicyRequest::Configure(file) => {
+            configure_all(broker, &file, false).map(Response::PoliciesConfigured)
+        }
+        PolicyRequest::Sync(file) => configure_all(broker, &file, true).map(Response::PoliciesConfigured),
         PolicyRequest::Advance => Ok(Response::Pending(!state.disk_full && apply_some(broker))),
     }
 }
@@ -98,10 +101,10 @@ pub(super) fn running(state: &State) -> PolicySet {
 }
 
 /// The policies after a reload of this file. Operators' changes stay unless the file has changed the same setting.
-pub(super) fn after_reload(state: &State, file: &Declared) -> Result<PolicySet, Refusal> {
+pub(super) fn after_reload(state: &State, file: &Declared, is_sync: bool) -> Result<PolicySet, Refusal> {
     let mut policies = running(state);
     policies.retain(|name, _| {
-        configure::said(state, Noun::Policy, name).is_none()
+        (!is_sync && configure::said(state, Noun::Policy, name).is_none())
             || file.definitions.contains_key(&(Noun::Policy, name.clone()))
     });
     for written in file.definitions.range((Noun::Policy, String::new())..).map(|(_, written)| written) {
@@ -123,9 +126,9 @@ pub(super) fn after_reload(state: &State, file: &Declared) -> Result<PolicySet, 
 }
 
 /// Applies the file's policies and defaults in one step: a part of them could discard messages that the whole keeps.
-fn configure_all(broker: &mut Broker, file: &Declared) -> Result<PoliciesConfigured, Refusal> {
+fn configure_all(broker: &mut Broker, file: &Declared, is_sync: bool) -> Result<PoliciesConfigured, Refusal> {
     let storage = &mut broker.storage;
-    let (before, after) = (running(&storage.state), after_reload(&storage.state, file)?);
+    let (before, after) = (running(&storage.state), after_reload(&storage.state, file, is_sync)?);
     if before != after {
         storage.state.check_disk("policies")?;
     }

@@ -138,7 +138,7 @@ pub(super) fn check_definition(
     check_alteration(store, wanted)
 }
 
-fn check_alteration(store: &Store, wanted: &StoreDefinition) -> Result<(), Refusal> {
+pub(super) fn check_alteration(store: &Store, wanted: &StoreDefinition) -> Result<(), Refusal> {
     let (name, first) = (&*store.name, first_id(&store.definition()));
     if first != first_id(wanted) && store.last_id() + 1 != first {
         let text = format!("can't change first_event_id of '{name}' after the first event is stored");
@@ -233,29 +233,11 @@ pub(super) fn delete_store(
     discard: bool,
 ) -> Result<Response, Refusal> {
     let key = store_key(&broker.storage.state, kind, name)?;
-    let in_use = match kind {
-        StoreKind::Queue => Code::QueueInUse,
-        StoreKind::Channel => Code::ChannelInUse,
-    };
     let joins = joins_at(&broker.storage.state, key);
-    let defined = joins.iter().filter_map(|join| broker.storage.state.joins.get(join));
-    let names: Vec<&str> =
-        defined.filter(|join| join.interested.is_none()).map(|join| join.name.as_str()).collect();
-    if !names.is_empty() && !cascade {
-        let text = format!(
-            "'{name}' is used by joins ({}): delete them first, or use the cascade option",
-            names.join(", ")
-        );
-        return Err(Refusal::new(in_use, name, text));
-    }
-    let consumers = broker.storage.state.consumers_of(key).len();
-    if consumers > 0 && !force && !cascade {
-        let ending = if consumers == 1 { "" } else { "s" };
-        let text =
-            format!("'{name}' has {consumers} consumer{ending}: stop them first, or use the force option");
-        return Err(Refusal::new(in_use, name, text));
-    }
     let store = &broker.storage.state.stores[key];
+    if !cascade {
+        check_unused(&broker.storage.state, store, &joins, if force { 0 } else { store.consumers.len() })?;
+    }
     let name = store.name.to_string();
     if !discard {
         check_empty(&broker.storage.state, store)?;
@@ -269,6 +251,30 @@ pub(super) fn delete_store(
     }
     super::deleted::delete(broker, key, joins);
     Ok(Response::Deleted { name })
+}
+
+/// Refuses to delete a store that has these joins, or so many consumers.
+pub(super) fn check_unused(
+    state: &State,
+    store: &Store,
+    joins: &[JoinKey],
+    consumers: usize,
+) -> Result<(), Refusal> {
+    let name = &*store.name;
+    let defined = joins.iter().map(|join| &state.joins[join]).filter(|join| join.interested.is_none());
+    let names: Vec<&str> = defined.map(|join| join.name.as_str()).collect();
+    let text = if !names.is_empty() {
+        format!(
+            "'{name}' is used by joins ({}): delete them first, or use the cascade option",
+            names.join(", ")
+        )
+    } else if consumers > 0 {
+        let ending = if consumers == 1 { "" } else { "s" };
+        format!("'{name}' has {consumers} consumer{ending}: stop them first, or use the force option")
+    } else {
+        return Ok(());
+    };
+    Err(Refusal::new(if store.is_queue() { Code::QueueInUse } else { Code::ChannelInUse }, name, text))
 }
 
 /// Removes events that are there now; what a queue's consumers hold stays. The answer comes when it is done.
@@ -324,7 +330,7 @@ pub(super) fn store_key(state: &State, kind: StoreKind, name: &str) -> Result<St
 }
 
 /// The joins that read from a store or write to it.
-fn joins_at(state: &State, key: StoreKey) -> Vec<JoinKey> {
+pub(super) fn joins_at(state: &State, key: StoreKey) -> Vec<JoinKey> {
     let at =
         |join: &&crate::join::Join| join.source == key || state.find_destination(&join.settings) == Some(key);
     state.joins.values().filter(at).map(|join| join.key).collect()
@@ -348,16 +354,20 @@ pub(super) fn check_dead_event_store(name: &str, dead_event_store: Option<&str>)
     Ok(())
 }
 
-/// Refuses to delete a store with messages, unless the operator says so.
-fn check_empty(state: &State, store: &Store) -> Result<(), Refusal> {
+/// The messages that are deleted with a store.
+pub(super) fn held_by(state: &State, store: &Store) -> u64 {
     // Shared objects have queues of their own.
     let readers = store.channel().into_iter().flat_map(|channel| &channel.readers.all);
     let shared = readers
         .filter_map(|reader| state.readers[*reader].backlog)
         .map(|queue| state.stores[queue].log.len());
     let for_joins = (store.spool.len() + store.arrivals.len()) as u64;
-    let (name, count) =
-        (&store.name, shared.fold(store.log.len().max(for_joins), u64::max) + store.schedule.len());
+    shared.fold(store.log.len().max(for_joins), u64::max) + store.schedule.len()
+}
+
+/// Refuses to delete a store with messages, unless the operator says so.
+pub(super) fn check_empty(state: &State, store: &Store) -> Result<(), Refusal> {
+    let (name, count) = (&store.name, held_by(state, store));
     let (code, noun, what) = match store.is_queue() {
         true => (Code::QueueNotEmpty, Noun::Queue, "message"),
         false => (Code::ChannelNotEmpty, Noun::Channel, "event"),
@@ -381,7 +391,7 @@ fn check_empty(state: &State, store: &Store) -> Result<(), Refusal> {
 }
 
 /// Refuses to delete joins whose events wait for a link: their channel may not have them any more.
-fn check_forwarded(state: &State, name: &str, joins: &[JoinKey]) -> Result<(), Refusal> {
+pub(super) fn check_forwarded(state: &State, name: &str, joins: &[JoinKey]) -> Result<(), Refusal> {
     let waiting: u64 = joins.iter().map(|&join| flow::joins::waits_for_link(state, join)).sum();
     if waiting == 0 {
         return Ok(());

@@ -14,8 +14,9 @@ use crate::topic::mq::command;
 use crate::topic::{abroad, deliver, settings};
 use postroad_model::definition::{
     AuthoritySettings, BASE_TOPIC, DEFAULT_STREAM, DEFAULT_SUBPOINT, Definition, Noun, StreamSettings,
-    TopicSettings,
+    SubscriptionSettings, TopicSettings,
 };
+use postroad_model::name::check_topic_filter;
 use postroad_model::refusal::Refusal;
 use postroad_model::settings::QueueSettings;
 use postroad_record::{MadeBy, Record, StoreDefinition};
@@ -44,6 +45,17 @@ pub(super) fn define(
             broker.storage.state.storable_selector(settings.selector.as_deref())?;
             let definition = Definition::Subscription(settings.clone());
             definition.check(name)?;
+            let state = &broker.storage.state;
+            let held = configure::plain::<SubscriptionSettings>(state, name);
+            // A file or a subscription that earlier releases accepted stays valid.
+            if made_by == MadeBy::Operator && held.is_none_or(|held| held.topic != settings.topic) {
+                settings::check_filter_cost(state, &settings.topic)?;
+                check_topic_filter(
+                    &settings.topic,
+                    state.settings.max_topic_bytes,
+                    state.settings.max_levels,
+                )?;
+            }
             deliver::check_no_topic(&broker.storage.state, &settings.to)?;
             let created = definitions::define(&mut broker.storage, name, definition, made_by)?;
             topic::subscribe::follow_subscription(broker, name, &settings, made_by);

@@ -95,6 +95,8 @@ pub(crate) enum Task {
     ClockSteps,
     /// Go through what waits for a broker that is retired.
     Retire,
+    /// Delete the subscriptions that were kept for a backlog which is gone.
+    Leftovers,
     /// Give destinations the settings of changed policies and defaults.
     ApplyPolicies,
     /// Give credit to a producer that waited for a full queue.
@@ -141,6 +143,7 @@ impl Task {
             | Self::ClockSteps
             | Self::ApplyPolicies
             | Self::Replenish(_)
+            | Self::Leftovers
             | Self::Retire => None,
         }
     }

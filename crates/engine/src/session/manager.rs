@@ -180,7 +180,8 @@ impl<'a> SessionManager<'a> {
 
     /// Gives all sessions of a user to another one.
     pub(crate) fn change_user(&mut self, from: &str, to: &str) {
-        let all = self.state().sessions.all.iter().filter(|(_, it)| user_name(&it.user) == from);
+        let all =
+            self.state().sessions.all.iter().filter(|(_, it)| it.user == from || user_name(&it.user) == from);
         let all: Vec<_> = all.map(|(key, it)| (*key, it.client.clone(), it.expiry, it.left)).collect();
         for (key, client, expiry, left) in all {
             self.change(key, SessionChange::Begun { client, user: to.to_owned(), expiry });

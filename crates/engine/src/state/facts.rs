@@ -7,12 +7,13 @@ use crate::state::State;
 use crate::storage::Storage;
 use crate::topic::mq;
 use postroad_model::definition::Noun;
-use postroad_model::id::BrokerId;
+use postroad_model::id::{BrokerId, EventId, ObjectKey};
 use postroad_record::{
-    ClockSteps, Delegation, Fact, FactKey, FileSettings, RawFact, ResendBatch, StoredCompatibility,
-    SubscriptionGeneration,
+    ClockSteps, Delegation, Fact, FactKey, FileSettings, Leftover, RawFact, ResendBatch, StoredCompatibility,
+    SubscriptionGeneration, UserIdentity,
 };
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::Arc;
 
 /// The facts that hold. [`Fact`] describes each.
@@ -32,6 +33,9 @@ pub(crate) struct Facts {
     pub(crate) hub_filters: BTreeSet<(BrokerId, String)>,
     pub(crate) delegation: Option<Delegation>,
     pub(crate) resolved_homes: BTreeSet<String>,
+    pub(crate) identities: BTreeMap<String, UserIdentity>,
+    pub(crate) leftovers: BTreeMap<ObjectKey, Leftover>,
+    pub(crate) missed: BTreeMap<(ObjectKey, String), Range<EventId>>,
     unknown: BTreeMap<FactKey, RawFact>,
 }
 
@@ -65,6 +69,9 @@ impl Storage {
             Fact::HomeResolved { subscription, holds } => {
                 include(&mut facts.resolved_homes, subscription, holds);
             }
+            Fact::UserIdentity { principal, identity } => put(&mut facts.identities, principal, identity),
+            Fact::Leftover { object, leftover } => put(&mut facts.leftovers, object, leftover),
+            Fact::Missed { object, filter, range } => put(&mut facts.missed, (object, filter), range),
             Fact::MqiAttributes(attributes) => mq::attributes::apply(self, attributes),
             Fact::Unknown(raw) => {
                 if let Some(removal) = raw.removal() {
@@ -102,6 +109,9 @@ impl Facts {
             hub_filters,
             delegation,
             resolved_homes,
+            identities,
+            leftovers,
+            missed,
             unknown,
         } = self;
         let single = [
@@ -136,6 +146,15 @@ impl Facts {
         for subscription in resolved_homes {
             visit(Fact::HomeResolved { subscription: subscription.clone(), holds: true });
         }
+        for (principal, identity) in identities {
+            visit(Fact::UserIdentity { principal: principal.clone(), identity: Some(identity.clone()) });
+        }
+        for (&object, leftover) in leftovers {
+            visit(Fact::Leftover { object, leftover: Some(leftover.clone()) });
+        }
+        for ((object, filter), range) in missed {
+            visit(Fact::Missed { object: *object, filter: filter.clone(), range: Some(range.clone()) });
+        }
         unknown.values().cloned().map(Fact::Unknown).for_each(visit);
     }
 
@@ -162,7 +181,9 @@ fn survives_salvage(state: &State, fact: &Fact, lost_state: bool) -> bool {
         Fact::Backfilled { .. } => state.broker_id != [0; 16],
         // A new `$topics` gives the ids of the range to other publications.
         Fact::Delegation(_) => state.fanout.log.is_some(),
+        Fact::Leftover { object, .. } | Fact::Missed { object, .. } => state.objects.contains_key(object),
         Fact::Compatibility(_)
+        | Fact::UserIdentity { .. }
         | Fact::ClockSteps(_)
         | Fact::FileUsers(_)
         | Fact::Disowned { .. }

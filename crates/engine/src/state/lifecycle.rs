@@ -239,6 +239,9 @@ impl Storage {
         report::resume_reports(self);
         rules::note_dead_letter(self);
         self.wake_policies();
+        if !self.state.facts.leftovers.is_empty() {
+            self.work.schedule(Task::Leftovers);
+        }
         let jobs: Vec<JobKey> = self.state.jobs.keys().copied().collect();
         for job in jobs {
             self.work.schedule(Task::Job(job));

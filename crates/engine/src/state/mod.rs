@@ -121,6 +121,8 @@ pub(crate) struct State {
     pub(crate) definitions_changed: u64,
     pub(crate) joins: Table<JoinKey, Join>,
     pub(crate) join_names: BTreeMap<String, JoinKey>,
+    /// The joins that have left the configuration file, and only forward their backlog.
+    pub(crate) leftover_joins: BTreeSet<JoinKey>,
     pub(crate) next_join: u64,
     pub(crate) jobs: BTreeMap<JobKey, Job>,
     pub(crate) next_job: u64,
@@ -219,6 +221,7 @@ impl State {
             definitions_changed: 0,
             joins: Table::default(),
             join_names: BTreeMap::new(),
+            leftover_joins: BTreeSet::new(),
             next_join: 0,
             jobs: BTreeMap::new(),
             next_job: 0,

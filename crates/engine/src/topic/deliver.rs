@@ -42,6 +42,10 @@ const LAST_LOOKS: usize = 256;
 pub(crate) fn put_into(broker: &mut Broker, key: ReaderKey, id: EventId) -> bool {
     let state = &broker.storage.state;
     let (object, topics) = subscription_of(state, key);
+    if crate::manage::leftovers::delays(state, object) {
+        broker.storage.work.wake_at(state.now.mono.saturating_add(RETRY_MS), Task::Feed(key));
+        return false;
+    }
     // An earlier reader may have removed the event.
     let Some(entry) = state.stores[object.store].log.get(id) else { return true };
     let topic = entry.event().extra.as_ref().and_then(|extra| extra.topic.as_deref()).unwrap_or_default();
@@ -73,7 +77,7 @@ pub(crate) fn put_or_wait(broker: &mut Broker, key: ReaderKey, id: EventId) {
     }
 }
 
-/// Puts a publication that was kept for a retired broker into the queue that a reader fills. False if nothing can take it now.
+/// Puts a publication that was kept for a retired or rebuilt broker into the queue that a reader fills. False if nothing can take it now.
 pub(super) fn put_kept(broker: &mut Broker, key: ReaderKey, event: &StoredEvent) -> bool {
     let (object, topics) = subscription_of(&broker.storage.state, key);
     deliver(broker, object.key, &topics.clone(), event)

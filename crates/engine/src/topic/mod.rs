@@ -11,6 +11,7 @@ pub(crate) mod heir;
 pub(crate) mod kept;
 pub(crate) mod look;
 pub(crate) mod mark;
+pub(crate) mod missed;
 pub(crate) mod mq;
 pub(crate) mod network;
 pub(crate) mod open;

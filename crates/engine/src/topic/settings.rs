@@ -63,8 +63,8 @@ pub(crate) fn topic_to_publish(state: &State, topic: &str) -> Result<TopicPlace,
     Ok(TopicPlace { name: topic.into(), max_expiry, content_type, retains })
 }
 
-/// Settings for those who subscribe to a filter: it stands where its first wildcard is.
-pub(crate) fn topics_to_subscribe(state: &State, filter: &str) -> Result<TopicPlace, Refusal> {
+/// Refuses a filter that would slow down publishing.
+pub(crate) fn check_filter_cost(state: &State, filter: &str) -> Result<(), Refusal> {
     /// Each `#` costs a look at every level of every publication.
     const MOST: usize = 4;
     /// Steps that one publication may have to take in the index of filters: about a millisecond.
@@ -82,6 +82,12 @@ pub(crate) fn topics_to_subscribe(state: &State, filter: &str) -> Result<TopicPl
                     fewer levels, and use # only at the end";
         return Err(Refusal::new(Code::LimitReached, shorten(filter), text));
     }
+    Ok(())
+}
+
+/// Settings for those who subscribe to a filter: it stands where its first wildcard is.
+pub(crate) fn topics_to_subscribe(state: &State, filter: &str) -> Result<TopicPlace, Refusal> {
+    check_filter_cost(state, filter)?;
     if let Some((Switch::Disabled, object)) =
         topic_setting(state, before_wildcards(filter), |settings| settings.subscribe)
     {

@@ -3,10 +3,11 @@
 use crate::broker::Broker;
 use crate::command::{ConnId, ConsumerSpec};
 use crate::link::routing::stays;
+use crate::manage::leftovers;
 use crate::queue::pending::PRIVATE;
 use crate::session;
 use crate::storage::Storage;
-use crate::topic::{abroad, deliver, figures, filter_cost, network, retained};
+use crate::topic::{abroad, deliver, figures, filter_cost, missed, network, retained};
 use postroad_model::definition::{Noun, SubscriptionSettings};
 use postroad_model::id::{ObjectKey, StoreKey};
 use postroad_model::refusal::{Code, Refusal};
@@ -102,6 +103,12 @@ pub(crate) fn read_as_topic(
         Some(key) => {
             state.objects[&key].settings.topics.as_ref().is_some_and(|topics| *topics.filter == *store.name)
         }
+        None if spec.durable.is_some()
+            && spec.start.is_none_or(|it| it == Start::New)
+            && missed::may_concern(state, store) =>
+        {
+            true
+        }
         // On a defined channel it is a position, which operators can move.
         None => has_retained && store.made_by == MadeBy::FirstUse && !store.in_memory,
     };
@@ -134,6 +141,11 @@ pub(crate) fn follow_subscription(
     let is_same = |topics: &TopicReader| topics.filter == settings.topic && topics.to == settings.to;
     let held = held.filter(|held| held.selector == wanted.selector);
     let has_retained = held.and_then(|held| held.topics.as_deref()).is_some_and(is_same);
+    let has_new_filter =
+        held.and_then(|held| held.topics.as_deref()).is_none_or(|it| it.filter != settings.topic);
+    if let Some(before) = before.filter(|_| has_new_filter) {
+        leftovers::keep(broker, before, Noun::Subscription, name);
+    }
     if let Some(key) = deliver::replace_filling(broker, name, wanted, made_by).filter(|_| !has_retained) {
         deliver::deliver_retained(broker, key);
     }
@@ -146,7 +158,9 @@ pub(crate) fn end_subscription_named(broker: &mut Broker, noun: Noun, name: &str
     }
     let log = broker.storage.state.fanout.log.filter(|_| noun == Noun::Subscription);
     let object = log.and_then(|log| broker.storage.state.find_object(log, &Owner::Native, name));
-    if let Some(object) = object {
+    if let Some(object) = object
+        && !leftovers::keep(broker, object, noun, name)
+    {
         deliver::end_filling(broker, object);
     }
 }

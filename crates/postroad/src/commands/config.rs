@@ -50,7 +50,7 @@ enum Verb {
     Reload {
         #[command(flatten)]
         caution: Caution,
-        /// Make the broker equal to the file: undo run-time changes, and delete the definitions that the file lacks. Those with messages also need --discard
+        /// Make the broker equal to the file: undo run-time changes, and delete the definitions that the file lacks. Those with messages also need --discard. If a step is refused, nothing is changed
         #[arg(long)]
         sync: bool,
     },
@@ -125,7 +125,7 @@ fn reload(api: &Api, caution: Caution, sync: bool) -> Outcome {
     if api.json {
         print::json(&answer)?;
     } else {
-        print_reload(&outcome, caution.dry_run)?;
+        print_reload(&outcome, caution.dry_run, sync)?;
     }
     if outcome.refused.is_empty()
         && (outcome.needs_restart.is_empty() || !api.has(Behaviour::ReloadNeedsRestart))
@@ -230,7 +230,7 @@ fn check_owner(api: &Api, file: &str, text: &str, options: &Options) -> Outcome 
     .with_advice("run this command on that broker's host. If it was started with --name, specify its file"))
 }
 
-fn print_reload(reload: &Reload, is_plan: bool) -> Outcome {
+fn print_reload(reload: &Reload, is_plan: bool, is_sync: bool) -> Outcome {
     let Reload { created, changed, deleted, kept, refused, needs_restart, differences, settings, discards } =
         reload;
     let (would, is, was) = if is_plan { ("would be ", "would be", "is") } else { ("", "is", "was") };
@@ -255,5 +255,11 @@ fn print_reload(reload: &Reload, is_plan: bool) -> Outcome {
         print::line(&format!("{differences} settings differ from the file: see 'postroad config diff'"))?;
     }
     print_unapplied(refused, needs_restart)?;
-    print::line(if is_plan { "dry run: nothing was changed" } else { "configuration reloaded" })
+    let is_rejected =
+        !refused.is_empty() && *reload == Reload { refused: refused.clone(), ..Reload::default() };
+    print::line(match (is_plan, is_sync && is_rejected) {
+        (true, _) => "dry run: nothing was changed",
+        (false, true) => "nothing was changed",
+        (false, false) => "configuration reloaded",
+    })
 }

@@ -155,8 +155,10 @@ impl Choice {
             return Ok(());
         };
         let what = format!("subscription '{}' has {} waiting messages", cell(&view.name), view.backlog);
-        Err(Failure::failed(what)
-            .with_advice(format!("confirm the deletion with --owner '{}'", cell(&view.owner))))
+        Err(Failure::failed(what).with_advice(format!(
+            "confirm the deletion with --owner '{}'",
+            cell(&view.owner).replace('\'', r"'\''")
+        )))
     }
 
     /// The path of its state, unless it is a definition. The broker reports a name that nothing has.

@@ -7,7 +7,7 @@ use super::{ClockSteps, Fact, FileSettings, MqiAttributes, StoredCompatibility, 
 use postroad_model::compatibility::Compatibility;
 use postroad_model::definition::Noun;
 use postroad_model::fields::Members;
-use postroad_model::id::BrokerId;
+use postroad_model::id::{BrokerId, ObjectKey};
 use postroad_model::settings::MqiSettings;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -71,6 +71,12 @@ impl RawFact {
             }
             ("~leaf", "delegation") => Fact::Delegation(self.parse(from_json)?),
             ("~resolved-home", _) => Fact::HomeResolved { subscription: name, holds },
+            ("~user", _) => Fact::UserIdentity { principal: name, identity: self.parse(from_json)? },
+            ("~leftover", key) => Fact::Leftover { object: object_key(key)?, leftover: self.parse(from_json)? },
+            ("~missed", both) => {
+                let (key, filter) = both.split_once(' ').ok_or(Unreadable)?;
+                Fact::Missed { object: object_key(key)?, filter: filter.to_owned(), range: self.parse(from_json)? }
+            }
             ("~mqi alias", _) => self.mqi_attributes(Noun::Alias)?,
             ("~mqi remote", _) => self.mqi_attributes(Noun::Remote)?,
             ("~mqi topic", _) => self.mqi_attributes(Noun::Topic)?,
@@ -142,6 +148,9 @@ impl From<Fact> for RawFact {
                 let value = format!("{}\n{target}", settings.to_json());
                 Self::new(&format!("~mqi {}", noun.as_str()), name, Some(value))
             }
+            Fact::UserIdentity { principal, identity } => Self::new("~user", principal, identity.as_ref().map(to_json)),
+            Fact::Leftover { object, leftover } => Self::new("~leftover", object.0.to_string(), leftover.as_ref().map(to_json)),
+            Fact::Missed { object, filter, range } => Self::new("~missed", format!("{} {filter}", object.0), range.as_ref().map(to_json)),
             Fact::Unknown(raw) => raw,
         }
     }
@@ -161,11 +170,15 @@ fn broker_id(text: &str) -> Result<BrokerId, Unreadable> {
     BrokerId::parse(text).ok_or(Unreadable)
 }
 
+fn object_key(text: &str) -> Result<ObjectKey, Unreadable> {
+    text.parse().map(ObjectKey).map_err(|_| Unreadable)
+}
+
 fn from_json<T: DeserializeOwned>(text: &str) -> Option<T> {
     serde_json::from_str(text).ok()
 }
 
 fn to_json(value: &impl Serialize) -> String {
-    // Invariant: the only map in a fact has numbers as keys, and nothing else can fail to serialize.
+    // Invariant: the maps in facts have numbers or strings as keys, and nothing else can fail to serialize.
     serde_json::to_string(value).expect("a fact has a JSON form")
 }

@@ -11,10 +11,11 @@ pub use encoding::{FactKey, RawFact};
 use postroad_model::compatibility::Compatibility;
 use postroad_model::definition::Noun;
 use postroad_model::fields::Members;
-use postroad_model::id::{BrokerId, EventId, Origin, WallMs};
+use postroad_model::id::{BrokerId, EventId, ObjectKey, Origin, WallMs};
 use postroad_model::settings::MqiSettings;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 /// A durable fact. `None`, `false` or an empty list removes it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -92,6 +93,29 @@ pub enum Fact {
     },
     /// The table `mqi` of the preceding `Defined` record. It ends with that definition.
     MqiAttributes(MqiAttributes),
+    /// The identity of a user of the configuration file (USR-6).
+    UserIdentity {
+        /// The user's name. For a removed user, the principal that owns its sessions and subscriptions.
+        principal: String,
+        /// Its identity.
+        identity: Option<UserIdentity>,
+    },
+    /// A subscription that has outlasted its definition, because it has a backlog (CFG-13).
+    Leftover {
+        /// Its named object.
+        object: ObjectKey,
+        /// Its origin.
+        leftover: Option<Leftover>,
+    },
+    /// At a rebuilt broker: the publications that arrived before a durable subscriber was back (NET-1508).
+    Missed {
+        /// The subscription or MQTT session.
+        object: ObjectKey,
+        /// One of its topic filters.
+        filter: String,
+        /// The ids of the publications that it has yet to be offered.
+        range: Option<Range<EventId>>,
+    },
     /// A fact whose kind or value this release can't read. It is kept unchanged.
     Unknown(RawFact),
 }
@@ -131,12 +155,34 @@ pub enum StoredCompatibility {
 }
 
 /// Distinguishes a network subscription from a later one with the same name.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SubscriptionGeneration {
     /// The member `line` of its definition.
     pub line: WallMs,
     /// The member `after` of its definition.
     pub after: WallMs,
+}
+
+/// Recognises a user that returns to the configuration file.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct UserIdentity {
+    /// A salted or keyed hash of its credentials.
+    pub verifier: String,
+    /// The network subscriptions that it lost when it was removed, by id.
+    pub disowned: BTreeMap<String, SubscriptionGeneration>,
+}
+
+/// The origin of a subscription that only keeps a backlog.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Leftover {
+    /// The kind of its definition: a bridge or a subscription.
+    pub noun: Noun,
+    /// The name of that definition.
+    pub name: String,
+    /// The name of the subscription that continues behind this backlog, if it exists.
+    pub successor: String,
+    /// The last event that can belong to the backlog.
+    pub last: EventId,
 }
 
 /// Messages that are to be resent around one relay.

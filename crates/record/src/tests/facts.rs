@@ -26,7 +26,7 @@ macro_rules! names {
 
 names! {
     Configured, Compatibility, ClockSteps, FileUsers, Disowned, Resends, RefusedPeer, Replaced, Rebuilt, Backfilled,
-    HubFilter, Delegation, HomeResolved, MqiAttributes
+    HubFilter, Delegation, HomeResolved, MqiAttributes, UserIdentity, Leftover, Missed
 }
 
 fn queue(name: &str, json: &str) -> Fact {
@@ -63,6 +63,7 @@ fn samples() -> Vec<Fact> {
         is_awaited: true,
     };
     let generation = Some(SubscriptionGeneration { line: 1_798_876_346_584, after: 0 });
+    let object = postroad_model::id::ObjectKey(7);
     let first = 1_099_511_627_778;
     vec![
         queue("orders", r#"{"own_keys":["ttl"],"ttl":5000}"#),
@@ -81,6 +82,9 @@ fn samples() -> Vec<Fact> {
         mqi(Noun::Alias, "JOBS", "jobs"),
         mqi(Noun::Remote, "PAY", "PAY@H"),
         mqi(Noun::Topic, "SPORT", "sport"),
+        Fact::UserIdentity { principal: "app".into(), identity: Some(crate::UserIdentity { verifier: "v".into(), disowned: [].into() }) },
+        Fact::Leftover { object, leftover: Some(crate::Leftover { noun: Noun::Bridge, name: "b".into(), successor: "s".into(), last: 9 }) },
+        Fact::Missed { object, filter: "news/#".into(), range: Some(1..4) },
     ]
 }
 
@@ -94,7 +98,7 @@ fn from_parts(parts: [&str; 3]) -> Fact {
 }
 
 #[test]
-fn each_fact_is_read_and_written_as_release_0_5_wrote_it() {
+fn each_fact_is_read_and_written_as_its_first_release_wrote_it() {
     let golden: Vec<_> =
         include_str!("golden-facts.txt").lines().filter_map(|it| it.split_once(' ')).collect();
     assert_eq!(golden.len(), samples().len());

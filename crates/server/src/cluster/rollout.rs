@@ -12,7 +12,7 @@ use crate::cluster::{Amendment, MemberGate, MemberInfo, Transport};
 use aws_lc_rs::{digest, pbkdf2};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use postroad_api::Reload;
+use postroad_api::{Refused, Reload};
 use postroad_cluster::MemberId;
 use postroad_config::Config;
 use postroad_model::id::BrokerId;
@@ -106,6 +106,9 @@ pub(crate) struct AppliedFile {
     pub(super) fingerprint: Fingerprint,
     /// The members' processes at that time.
     pub(super) overruled: Vec<Process>,
+    /// Its definitions that were refused.
+    #[serde(default)]
+    pub(super) refused: Vec<Refused>,
 }
 
 impl Transport {
@@ -151,6 +154,11 @@ impl Transport {
 }
 
 impl MemberGate {
+    /// The refusals of the file that was applied last, for a new leader's alarm.
+    pub(crate) fn last_reload(&self) -> Reload {
+        Reload { refused: self.transport().common().file.refused.clone(), ..Reload::default() }
+    }
+
     /// Waits until all members have started with the same changed file, and returns its fingerprint.
     pub(crate) async fn agreed_file(&self) -> &Fingerprint {
         let transport = self.transport();
@@ -176,12 +184,18 @@ impl MemberGate {
     ) -> Result<(), String> {
         let transport = self.transport();
         let is_postponed = outcome.refused.iter().any(|it| it.code == Code::DiskFull.as_str());
-        if is_postponed || fingerprint == transport.common().file.fingerprint {
+        let before = transport.common().file.clone();
+        if is_postponed || (fingerprint == before.fingerprint && outcome.refused == before.refused) {
             return Ok(());
         }
         let infos = transport.addresses().into_keys().filter_map(|member| transport.latest_info(member));
+        let overruled = if fingerprint == before.fingerprint {
+            before.overruled
+        } else {
+            infos.map(|info| info.process).collect()
+        };
         let applied =
-            AppliedFile { is_known: true, fingerprint, overruled: infos.map(|info| info.process).collect() };
+            AppliedFile { is_known: true, fingerprint, overruled, refused: outcome.refused.clone() };
         let amended = self.amend(Amendment::File(applied)).await;
         amended.ok_or_else(|| "the members have not confirmed the new configuration: reload again".to_owned())
     }

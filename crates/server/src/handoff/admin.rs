@@ -4,7 +4,7 @@ use crate::handoff::bridges::Bridges;
 use crate::handoff::visible::{FilteredPage, Visible};
 use crate::startup::define::ReadFile;
 use postroad_api::ask::Ask;
-use postroad_api::{Access, AccessKind, Origin, Reload, Request, Response};
+use postroad_api::{Access, AccessKind, OnLoss, Origin, Reload, Request, Response};
 use postroad_config::Config;
 use postroad_model::refusal::{Code, Refusal};
 use std::collections::BTreeSet;
@@ -31,6 +31,17 @@ pub(crate) struct ReloadFlags {
     pub(crate) discard: bool,
     /// Run-time changes are undone, and definitions that the file lacks are deleted.
     pub(crate) sync: bool,
+}
+
+impl ReloadFlags {
+    /// The treatment of backlogs whose definitions the reload removes.
+    pub(crate) const fn on_loss(self) -> OnLoss {
+        match self {
+            Self { discard: true, .. } => OnLoss::Discard,
+            Self { sync: true, .. } => OnLoss::Refuse,
+            _ => OnLoss::Keep,
+        }
+    }
 }
 
 /// Asks the engine on behalf of operators. Clones share one queue, and change definitions one after the other.

@@ -1,7 +1,7 @@
 //! The way between operators and the reactor's bridges: their status, and the word that definitions have changed.
 
 use crate::clock::Clock;
-use postroad_api::{DefinitionView, LinkState, Request};
+use postroad_api::{DefinitionView, LinkState, PlanRequest, Request};
 use postroad_bridge::SharedStatus;
 use postroad_model::definition::{BridgeSettings, Noun, Plain};
 use std::collections::BTreeMap;
@@ -41,6 +41,8 @@ impl Bridges {
     pub(crate) fn are_meant_by(request: &Request) -> bool {
         let noun = match request {
             Request::PutDefinition { definition, .. } => definition.noun(),
+            Request::Plan(PlanRequest::Apply(step, _)) => step.thing().noun,
+            Request::Plan(PlanRequest::Bridge(..)) => Noun::Bridge,
             Request::Configure(written) => written.noun,
             Request::DeleteDefinition { noun, .. } | Request::Unconfigure { noun, .. } => *noun,
             _ => return matches!(request, Request::EnableBridge { .. }),

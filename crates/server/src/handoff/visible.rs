@@ -162,7 +162,7 @@ impl Visible {
             }
             // The engine has checked the permission for each of these.
             R::Monitored(Monitored::Totals(_) | Monitored::Message(_) | Monitored::Jobs(..)) => {}
-            R::PoliciesConfigured(_) | R::Compared(_) | R::Exported { .. } => {
+            R::PoliciesConfigured(_) | R::Planned(_) | R::Compared(_) | R::Exported { .. } => {
                 return refuse_unless(false, "configuration");
             }
             R::Custody(custody) => custody.returns.retain(|it| self.address(&it.store)),

@@ -7,13 +7,12 @@ use super::errors::ApiResult;
 use super::paging::PageParams;
 use super::settings::{drop_name, with_patterns};
 use super::shapes;
-use crate::handoff::admin::{AdminError, Change};
+use crate::handoff::admin::Change;
 use axum::Json;
 use axum::response::Response as HttpResponse;
-use postroad_api::DefinitionView;
 use postroad_api::ask::{self, Ask};
-use postroad_model::definition::{BridgeSettings, Noun, Outlet, Plain};
-use postroad_model::refusal::{Code, Refusal};
+use postroad_api::{DefinitionView, OnLoss};
+use postroad_model::definition::{BridgeSettings, Noun};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::Value;
@@ -51,8 +50,7 @@ pub(super) async fn put(
     drop_name(&name, &mut body)?;
     let wanted = with_patterns(&app, &name, &BridgeSettings::default(), body)?;
     let change = app.admin.change().await;
-    discard.check(&change, &name, &wanted.outlets()).await?;
-    changed(&app, change, ask::put_definition(name, wanted.wrap())).await
+    changed(&app, change, ask::put_bridge(name, wanted, discard.on_loss())).await
 }
 
 /// Changes what the body names and keeps the rest.
@@ -66,8 +64,7 @@ pub(super) async fn alter(
     let change = app.admin.change().await;
     let wanted: BridgeSettings =
         with_patterns(&app, &name, &change.read(ask::settings(name.clone())).await?, body)?;
-    discard.check(&change, &name, &wanted.outlets()).await?;
-    changed(&app, change, ask::put_definition(name, wanted.wrap())).await
+    changed(&app, change, ask::put_bridge(name, wanted, discard.on_loss())).await
 }
 
 pub(super) async fn delete(
@@ -76,9 +73,8 @@ pub(super) async fn delete(
     Params(discard): Params<Discard>,
 ) -> ApiResult<Json<Value>> {
     let change = app.admin.change().await;
-    discard.check(&change, &name, &[]).await?;
     let file = change.file();
-    let name = change.ask(ask::delete_definition(Noun::Bridge, name)).await?;
+    let name = change.ask(ask::delete_bridge(name, discard.on_loss())).await?;
     app.admin.bridges.follow().await;
     Ok(Json(shapes::deleted(&name, file.line(Noun::Bridge, &name))))
 }
@@ -99,23 +95,7 @@ async fn changed(app: &App, change: Change<'_>, request: Ask<DefinitionView>) ->
 }
 
 impl Discard {
-    /// Refuses a change that keeps only these outlets, if messages wait in the subscription of another one.
-    async fn check(&self, change: &Change<'_>, name: &str, kept: &[Outlet]) -> ApiResult<()> {
-        let held = match change.read(ask::show_definition(Noun::Bridge, name.to_owned())).await {
-            Err(AdminError::Refused(refusal)) if refusal.code == Code::BridgeNotFound => return Ok(()),
-            held => held?,
-        };
-        let outlets =
-            BridgeSettings::unwrap(&held.definition).map(BridgeSettings::outlets).unwrap_or_default();
-        let flows = outlets.iter().zip(held.bridge.iter().flat_map(|view| &view.flows));
-        let mut lost =
-            flows.filter(|(outlet, flow)| flow.subscribes && flow.waiting > 0 && !kept.contains(outlet));
-        let Some((outlet, flow)) = lost.next().filter(|_| !self.discard) else { return Ok(()) };
-        let text = format!(
-            "{} messages from {} are pending on bridge '{name}' and would be deleted with their rule: wait until they are \
-             sent, or add --discard",
-            flow.waiting, outlet.address
-        );
-        Err(Refusal::new(Code::IllegalState, name, text).into())
+    const fn on_loss(&self) -> OnLoss {
+        if self.discard { OnLoss::Discard } else { OnLoss::Refuse }
     }
 }

@@ -3,13 +3,14 @@
 use super::App;
 use super::body::{NoParams, Params};
 use super::errors::{ApiError, ApiResult};
+use super::gate::Steps;
 use crate::handoff::admin::ReloadFlags;
 use crate::handoff::visible::Visible;
-use crate::startup::drift;
-use axum::Json;
-use postroad_api::{Change, ConfigDiff, Difference, Reload, Written, ask};
+use crate::startup::{drift, sync};
+use axum::{Extension, Json};
+use postroad_api::{Change, ConfigDiff, Difference, Discard, Refused, Reload, Written, ask};
 use postroad_config::Config;
-use postroad_model::definition::Right;
+use postroad_model::definition::{Noun, Right};
 use postroad_model::refusal::Code;
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -70,7 +71,7 @@ async fn since_last_read(app: &App) -> ApiResult<ConfigDiff> {
 pub(super) struct ReloadParams {
     /// Reports the effect without making changes.
     dry_run: bool,
-    /// Confirms that the reload may expire or evict stored messages, or delete them with `sync`.
+    /// Confirms that the reload may expire or evict stored messages, and delete them with their definitions.
     discard: bool,
     /// Also reverts run-time changes, and deletes definitions that are not in the file.
     sync: bool,
@@ -80,27 +81,74 @@ pub(super) struct ReloadParams {
 pub(super) async fn reload(
     app: App,
     Params(ReloadParams { dry_run, discard, sync }): Params<ReloadParams>,
-) -> ApiResult<Json<Reload>> {
+) -> ApiResult<(Extension<Steps>, Json<Reload>)> {
     let flags = ReloadFlags { discard, sync };
-    let mut outcome = if dry_run { plan(&app, flags).await? } else { app.admin.reload(flags).await? };
-    if sync && !dry_run {
-        crate::startup::sync::prune(&app.admin, &app.info.logins, discard, &mut outcome).await?;
-    }
-    let visible = &app.admin.visible;
+    // A reload may delete its caller, so this comes first.
+    let visible = &if is_denied_view(&app).await? {
+        app.admin.clone().filtered().await?.visible
+    } else {
+        Visible::default()
+    };
+    let mut outcome = if dry_run || sync || discard {
+        run_plan(&app, flags, dry_run).await?
+    } else {
+        app.admin.reload(flags).await?
+    };
+    let steps = Steps(outcome.clone());
     for things in [&mut outcome.created, &mut outcome.deleted, &mut outcome.kept] {
         things.retain(|it| visible.named(it.noun, &it.name));
     }
     outcome.changed.retain(|it| visible.named(it.thing.noun, &it.thing.name));
-    outcome.discards.retain(|it| visible.named(it.kind.noun(), &it.name));
+    for hidden in outcome.discards.iter_mut().filter(|it| !visible.named(it.kind.noun(), &it.name)) {
+        hidden.name = "(hidden)".to_owned();
+    }
     // A hidden refusal must still stop a deployment.
     for refused in outcome.refused.iter_mut().filter(|it| !visible.named(it.thing.noun, &it.thing.name)) {
         (refused.thing.name, refused.message) = (String::new(), "see the broker's log".to_owned());
     }
     hide_values(visible, &mut outcome.settings);
-    Ok(Json(outcome))
+    Ok((Extension(steps), Json(outcome)))
 }
 
-async fn plan(app: &App, flags: ReloadFlags) -> ApiResult<Reload> {
+/// Plans a reload, and applies it unless it is a dry run or the plan is refused.
+async fn run_plan(app: &App, flags: ReloadFlags, is_dry: bool) -> ApiResult<Reload> {
+    let drift::Drift { plan, removals, fixed, .. } = plan(app, flags).await?;
+    let is_fatal = |it: &Refused| {
+        let is_fixed = it.code == Code::BadValue.as_str() && fixed.contains(&it.thing);
+        it.code == Code::NotAuthorized.as_str() || (flags.sync && !is_fixed)
+    };
+    if plan.refused.iter().any(is_fatal) {
+        return Ok(Reload { refused: plan.refused, ..Reload::default() });
+    }
+    if is_dry {
+        return Ok(plan);
+    }
+    let mut outcome = app.admin.reload(flags).await?;
+    // A new definition may need the name or the topic of one that is yet to be deleted.
+    let is_in_the_way = |it: &Refused| plan.created.contains(&it.thing) && it.thing.noun != Noun::Authority;
+    if flags.sync && outcome.refused.iter().all(|it| !is_fatal(it) || is_in_the_way(it)) {
+        sync::prune(&app.admin.unrestricted(), &app.info.logins, removals, flags, &mut outcome).await?;
+        if outcome.refused.iter().any(is_in_the_way) {
+            let again = app.admin.reload(flags).await?;
+            outcome.refused.retain(|it| !again.created.contains(&it.thing));
+            outcome.created.extend(again.created);
+        }
+        // A channel that keeps events only for its readers loses them with the last one, before its own step.
+        let is_missing = |it: &Discard| {
+            !outcome.discards.iter().any(|done| (done.kind, &done.name) == (it.kind, &it.name))
+                && outcome.deleted.iter().any(|thing| thing.noun == Noun::Channel && thing.name == it.name)
+        };
+        outcome.discards.extend(plan.discards.into_iter().filter(is_missing).collect::<Vec<_>>());
+    }
+    Ok(outcome)
+}
+
+async fn is_denied_view(app: &App) -> ApiResult<bool> {
+    let Some(principal) = app.admin.principal() else { return Ok(false) };
+    Ok(app.admin.ask(ask::grants(principal.to_owned())).await?.is_some_and(|it| it.denies(Right::View)))
+}
+
+async fn plan(app: &App, flags: ReloadFlags) -> ApiResult<drift::Drift> {
     let gate = app.info.gate.as_ref();
     let Some(config) = drift::on_disk(&app.admin.file(), gate).await?.filter(|config| config.file.is_some())
     else {
@@ -111,8 +159,8 @@ async fn plan(app: &App, flags: ReloadFlags) -> ApiResult<Reload> {
         ));
     };
     drift::check_secrets(&config)?;
-    let drift::Drift { diff, mut plan } =
-        drift::compare(&app.admin.unrestricted(), &config, gate, flags).await?;
+    let mut drift = drift::compare(&app.admin, &config, gate, flags).await?;
+    let drift::Drift { diff, plan, .. } = &mut drift;
     let is_planned = |it: &&Difference| match &it.setting {
         Some(setting) => plan
             .changed
@@ -124,16 +172,12 @@ async fn plan(app: &App, flags: ReloadFlags) -> ApiResult<Reload> {
         }
     };
     plan.differences = diff.items.iter().filter(|it| !is_planned(it)).count();
-    Ok(plan)
+    Ok(drift)
 }
 
 /// All definitions and settings as the text of a file, without secrets.
 pub(super) async fn export(app: App, _: NoParams) -> ApiResult<Json<Value>> {
-    let grants = match app.admin.principal() {
-        Some(principal) => app.admin.ask(ask::grants(principal.to_owned())).await?,
-        None => None,
-    };
-    if grants.is_some_and(|grants| grants.denies(Right::View)) {
+    if is_denied_view(&app).await? {
         let text = "can't export: an ACL entry denies you the permission 'view', which is required for all destinations";
         return Err(ApiError::coded(Code::NotAuthorized, "configuration", text));
     }

@@ -52,11 +52,8 @@ pub(super) async fn permit(
     let Some(kind) = gate.audited_as(request.method(), &path).filter(|_| !is_dry) else {
         return Ok(redaction.apply(&path, next.run(request).await).await);
     };
-    let mut text = gate.does.to_string();
     // The handler refuses names that are no text.
-    for (name, value) in names.iter().flat_map(RawPathParams::iter) {
-        text = text.replace(&format!("{{{name}}}"), value);
-    }
+    let text = with_names(&gate.does, &names.iter().flat_map(RawPathParams::iter).collect::<Vec<_>>());
     let mut record = Record::new(kind, request.extensions().get(), text, percent_decoded(&path));
     record.resolve(resource_in(&path));
     if let Some(from_afar) = request.extensions().get::<FromAfar>() {
@@ -66,6 +63,16 @@ pub(super) async fn permit(
     // A task of its own: a caller who hangs up must not leave a change half made, or without its record.
     let response = if kind == Kind::Read { recorded.await? } else { tokio::spawn(recorded).await?? };
     Ok(redaction.apply(&path, response).await)
+}
+
+/// Replaces each `{name}` of a route's description. A value is never searched for further ones.
+fn with_names(description: &str, names: &[(&str, &str)]) -> String {
+    let replaced = description.split_inclusive('}').map(|part| {
+        let found =
+            names.iter().find_map(|(name, value)| Some((part.strip_suffix(&format!("{{{name}}}"))?, value)));
+        found.map_or_else(|| part.to_owned(), |(before, value)| format!("{before}{value}"))
+    });
+    replaced.collect()
 }
 
 /// The resource of a path without its action: `links/munich` for `links/munich/stop`.
@@ -129,6 +136,10 @@ impl Gate {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Items(pub(super) usize);
 
+/// The unfiltered effect of a reload. Each of its steps gets a record of its own.
+#[derive(Clone, Debug)]
+pub(super) struct Steps(pub(super) postroad_api::Reload);
+
 /// Runs a handler, and records its success before the caller gets the response.
 async fn run_recorded(app: App, mut record: Record, mut request: Request, next: Next) -> ApiResult<Response> {
     // The broker may choose the name.
@@ -144,6 +155,9 @@ async fn run_recorded(app: App, mut record: Record, mut request: Request, next: 
     }
     if let Some(detail) = parts.extensions.get().map(|Noted(text)| text.as_str()).or_else(|| said.get()) {
         record.add_detail(detail);
+    }
+    if let Some(Steps(effect)) = parts.extensions.get() {
+        app.info.audit.write_steps(&record, effect).await;
     }
     if let Some((access, _)) = accesses.take(record.kind).into_iter().next() {
         record.resolve(access.resource);

@@ -60,6 +60,6 @@ pub(super) fn shows_alarm(table: &Table, visible: &Visible, alarm: &ActiveAlarm)
         }
         // Other alarms of links and bridges name the destinations that are refused.
         Subject::Link(_) => visible.broker() && alarm.code == AlarmCode::LinkCut,
-        Subject::Bridge(_) | Subject::Site(_) | Subject::Subscription(_) => false,
+        Subject::File | Subject::Bridge(_) | Subject::Site(_) | Subject::Subscription(_) => false,
     }
 }

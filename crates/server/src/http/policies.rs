@@ -5,7 +5,7 @@ use super::errors::{ApiError, ApiResult};
 use super::settings::{drop_name, settings, with_patterns};
 use super::{App, shapes, warnings};
 use crate::handoff::admin::Change;
-use crate::startup::define::{refusal_of_discards, until_policies_applied};
+use crate::startup::define::until_policies_applied;
 use crate::startup::drift;
 use axum::Json;
 use axum::response::{IntoResponse, Response as HttpResponse};
@@ -104,9 +104,7 @@ pub(super) fn check_discards(
 ) -> ApiResult<()> {
     let found = visible(app, found);
     if !is_confirmed && found.iter().any(|it| it.needs_confirmation) {
-        return Err(
-            ApiError::from(refusal_of_discards(name, &found)).with_detail(json!({ "discards": found }))
-        );
+        return Err(ApiError::from(Discard::refusal(name, &found)).with_detail(json!({ "discards": found })));
     }
     if let Some(summary) = Discard::summary(&found) {
         warnings::warn(&summary);

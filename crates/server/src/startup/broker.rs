@@ -3,7 +3,8 @@
 //! Start: read the journal, apply the configuration, bind every socket, and only then accept. Stop: tell the clients,
 //! finish what is on its way to the disk, mark the clean stop.
 
-use crate::audit::Audit;
+use crate::audit::{Audit, Record};
+use crate::auth::identities;
 use crate::auth::login::{Logins, Users};
 use crate::clock::Clock;
 use crate::cluster::fencing::Fence;
@@ -111,6 +112,7 @@ pub struct Broker {
     admin: AdminHandle,
     reloads: Option<mpsc::Receiver<ReloadCall>>,
     logins: Logins,
+    pub(crate) audit: Audit,
     /// The configuration as it was applied last.
     config: watch::Sender<Config>,
     gate: Option<MemberGate>,
@@ -160,7 +162,7 @@ impl Broker {
         let Storage { mut engine, writer, reader, recovered } = storage;
         // The definitions of a cluster were made once for all members.
         let (applied, users, leader, gate) = match leading {
-            Some(Leading { leader, gate, users }) => (Reload::default(), users, Some(leader), Some(gate)),
+            Some(Leading { leader, gate, users }) => (gate.last_reload(), users, Some(leader), Some(gate)),
             None => (define(&mut engine, config, clock.now())?, Users::read(config)?, None, None),
         };
         let made = prepare(&mut engine, config, clock.now())?;
@@ -181,7 +183,7 @@ impl Broker {
         let (stop, stopped) = watch::channel(false);
         let info = ServerInfo { compatibility, audit: audit.clone(), ..server_info(config, logins.clone()) };
         let tools = Tools::of(&in_effect, &admin, &info);
-        let shared = (logins.clone(), audit, to_engine.clone());
+        let shared = (logins.clone(), audit.clone(), to_engine.clone());
         let managers = (tools.clone(), crate::http::ManagementNode::new(admin.clone(), info.clone()));
         let (threads, pacer) = Threads::new(&config.limits, shared, managers, clock, stopped);
         let further = threads.further();
@@ -206,7 +208,7 @@ impl Broker {
         let engine_task = EngineLoop::new(engine, writer, helpers, clock, inbox, admin_inbox, journal);
         let engine_task = engine_task.with_members(leader);
         let (report, ended) = oneshot::channel();
-        let operators = (Operators { admin: admin.clone(), info, asked }, audit_writer);
+        let operators = (Operators { admin: admin.clone(), info, asked, applied }, audit_writer);
         let threads =
             spawn_threads(config, engine_thread, bound, engine_task, (reactor, dials), operators, report)?;
         tracing::info!(broker = %config.broker.name, %compatibility, frames = recovered.frames, took_ms = clock.mono(), "started");
@@ -218,6 +220,7 @@ impl Broker {
             admin,
             reloads: Some(reloads),
             logins,
+            audit,
             config: watch::Sender::new(config.clone()),
             gate,
             certificates,
@@ -260,7 +263,11 @@ impl Broker {
         let config = &self.with_compatibility(file);
         let certificates = Certificates::read(&config.tls).map_err(|error| error.to_string())?;
         let (config, users) = match &self.gate {
-            None => (file.clone(), Users::read(config).map_err(|error| error.to_string())?),
+            None => {
+                let users = Users::read(config).map_err(|error| error.to_string())?;
+                self.identify_users(config, None).await?;
+                (file.clone(), users)
+            }
             Some(gate) => {
                 let settings = gate
                     .transport()
@@ -269,6 +276,10 @@ impl Broker {
                     .proposed_by(config)
                     .map_err(|error| error.to_string())?;
                 gate.transport().check_compatibility(config).map_err(|error| error.to_string())?;
+                // The users that this file removes may have no verifier yet, if an earlier release added them.
+                let mut hashed = gate.transport().common().settings.users.clone();
+                hashed.extend(settings.users.clone());
+                self.identify_users(config, Some(&hashed)).await?;
                 let amended = gate.amend(Amendment::Settings(Box::new(settings.clone()))).await;
                 amended.ok_or("the members have not confirmed the new settings: reload again")?;
                 (Config { broker: settings.broker_of(config), ..settings.at(config) }, settings.logins())
@@ -290,6 +301,18 @@ impl Broker {
             gate.note_applied(self.fingerprint(file)?, &outcome).await?;
         }
         Ok(outcome)
+    }
+
+    /// Gives returning users their sessions before they can log in: a client that came earlier would begin a new one.
+    async fn identify_users(&self, file: &Config, hashed: Option<&identities::Hashed>) -> Result<(), String> {
+        if self.logins.is_open() {
+            return Ok(());
+        }
+        let file = Config { data_dir: self.config.borrow().data_dir.clone(), ..file.clone() };
+        let removed =
+            self.admin.ask(postroad_api::ask::removed_users()).await.map_err(|error| error.to_string())?;
+        let request = identities::identify(&file, hashed, removed).map_err(|error| error.to_string())?;
+        self.admin.ask(request).await.map_err(|error| error.to_string())
     }
 
     /// A file with the compatibility in effect, if it names none. Leaders before 0.5 know only the value in the shared settings.
@@ -541,12 +564,14 @@ struct Operators {
     admin: AdminHandle,
     info: ServerInfo,
     asked: mpsc::UnboundedReceiver<RemoteRequest>,
+    /// The effect of the file at the start.
+    applied: Reload,
 }
 
 /// Serves operators: those who come to the HTTP listeners, and those of other brokers, who come over links.
 async fn serve_http(
     bound: Vec<Bound>,
-    Operators { admin: handle, info, asked }: Operators,
+    Operators { admin: handle, info, asked, applied }: Operators,
     certificates: Certificates,
     sockets: mpsc::UnboundedSender<Upgraded>,
     stop: watch::Receiver<bool>,
@@ -558,6 +583,10 @@ async fn serve_http(
         stop.clone(),
     ));
     crate::tasks::spawn_local(info.logins.clone().tell_sources());
+    // A first start would list the whole file.
+    let effect = Reload { created: Vec::new(), ..applied };
+    let audit = info.audit.clone();
+    crate::tasks::spawn_local(async move { audit.write_steps(&Record::of_file(), &effect).await });
     crate::tasks::spawn_local(crate::http::keep_accepted(handle.clone(), info.logins.clone()));
     let (admin, facts) = (handle.clone(), info.clone());
     let routes = move || crate::http::remote_router(admin, facts);

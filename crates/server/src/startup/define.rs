@@ -1,6 +1,7 @@
 //! The definitions of the configuration file: applied at a start, on SIGHUP and by `config reload`, always in the same way.
 
 use crate::ServeError;
+use crate::auth::identities;
 use crate::auth::link_files::LinkFiles;
 use crate::auth::login::Users;
 use crate::auth::passwords::Code as PasswordCode;
@@ -10,8 +11,8 @@ use crate::startup::drift;
 use futures_util::FutureExt;
 use postroad_api::ask::{self, Ask};
 use postroad_api::{
-    Change, Changed, Declared, DefinitionView, Difference, Discard, Proposal, Refused, Reload, Request,
-    Response, Thing, Written,
+    Change, Changed, Declared, DefinitionView, Difference, Discard, PlanRequest, PoliciesConfigured,
+    Proposal, Refused, Reload, Request, Response, Step, Thing, Written,
 };
 use postroad_config::{Config, Definition, SecurityMode};
 use postroad_durable::DurableEngine;
@@ -39,10 +40,7 @@ struct Application<'c, F> {
     /// The engine's settings from now on.
     settings: &'c BrokerSettings,
     engine: F,
-    /// The operator has confirmed that stored messages may be discarded.
-    may_discard: bool,
-    /// A join that has left the file stays while it has events to forward.
-    keeps_busy_joins: bool,
+    flags: ReloadFlags,
     outcome: Reload,
 }
 
@@ -54,9 +52,7 @@ async fn apply<E>(
     engine: impl AsyncFnMut(Request) -> Result<Reply, E>,
 ) -> Result<Reload, E> {
     let config = &*super::sync::overruling(config, flags);
-    let (may_discard, keeps_busy_joins) = (flags.discard, flags.sync && !flags.discard);
-    let mut application =
-        Application { config, settings, engine, may_discard, keeps_busy_joins, outcome: Reload::default() };
+    let mut application = Application { config, settings, engine, flags, outcome: Reload::default() };
     if !config.is_bare() {
         application.run().await?;
     }
@@ -83,33 +79,22 @@ impl<E, F: AsyncFnMut(Request) -> Result<Reply, E>> Application<'_, F> {
         }
         let file = Arc::new(declared(config));
         let has_policies = self.configure_policies(&file).await?;
-        let held_back: Vec<Discard> =
-            self.outcome.discards.extract_if(.., |it| it.needs_confirmation && !self.may_discard).collect();
-        for written in
-            config.definitions.iter().map(|defined| &defined.written).filter(|it| it.noun != Noun::Policy)
-        {
-            match held_back.iter().find(|it| it.kind.noun() == written.noun && it.name == written.name) {
-                Some(found) => {
-                    let thing = Thing { noun: written.noun, name: written.name.clone() };
-                    self.refused(thing, refusal_of_discards(&written.name, std::slice::from_ref(found)));
-                }
-                None => self.configure(written).await?,
-            }
+        let flags = self.flags;
+        // The engine refuses these definitions.
+        self.outcome.discards.retain(|it| flags.discard || !it.needs_confirmation);
+        let summary = Discard::summary(&self.outcome.discards);
+        for defined in config.definitions.iter().filter(|it| it.written.noun != Noun::Policy) {
+            self.step(Step::Define(defined.written.clone())).await?;
         }
-        if let Some(summary) = Discard::summary(&self.outcome.discards) {
+        if let Some(summary) = summary {
             tracing::warn!(summary, "the configuration file causes stored messages to expire or be evicted");
         }
         // Behind the new authority entries and before the old ones go: who moves to another group keeps his rights all the time.
         self.ask(ask::set_users(people(config)), None).await?;
-        let gone = known.into_iter().filter(|key| !file.definitions.contains_key(key));
+        // With `--sync`, `sync::prune` deletes them, and only if no definition is refused.
+        let gone = known.into_iter().filter(|key| !flags.sync && !file.definitions.contains_key(key));
         for (noun, name) in gone.filter(|(noun, _)| has_policies || *noun != Noun::Policy) {
-            if noun == Noun::Join && self.keeps_busy_joins {
-                let join = self.try_ask(ask::show_join(name.clone())).await?;
-                if matches!(join, Ok(Some(join)) if join.lag_events > 0) {
-                    continue;
-                }
-            }
-            self.unconfigure(Thing { noun, name }).await?;
+            self.step(Step::Release(Thing { noun, name })).await?;
         }
         self.ask(ask::applying(false), None).await?;
         // At a start, no message may expire or be evicted by the former settings.
@@ -119,24 +104,23 @@ impl<E, F: AsyncFnMut(Request) -> Result<Reply, E>> Application<'_, F> {
 
     /// Applies the policies and defaults, all or none; whether they are in force. Notes what the rest of the file will discard.
     async fn configure_policies(&mut self, file: &Arc<Declared>) -> Result<bool, E> {
-        let applied = match self.discards(Proposal::File(Arc::clone(file))).await? {
-            Ok(found) => match refusal_of_policies(&found).filter(|_| !self.may_discard) {
+        let applied = match self.discards(proposal(file, self.flags)).await? {
+            Ok(found) => match refusal_of_policies(&found).filter(|_| !self.flags.discard) {
                 Some(refusal) => Err(refusal),
                 None => {
                     self.outcome.discards = found;
-                    self.try_ask(ask::configure_policies(Arc::clone(file))).await?
+                    let request = if self.flags.sync { ask::sync_policies } else { ask::configure_policies };
+                    self.try_ask(request(Arc::clone(file))).await?
                 }
             },
             Err(refusal) => Err(refusal),
         };
         match applied {
             Ok(applied) => {
-                let applied = applied.unwrap_or_default();
-                self.outcome.created.extend(applied.created);
-                self.outcome.deleted.extend(applied.deleted);
-                self.outcome
-                    .changed
-                    .extend(applied.changed.into_iter().map(|it| changed(&it.thing, it.change)));
+                let PoliciesConfigured { created, changed, deleted } = applied.unwrap_or_default();
+                let effect = Reload { created, changed, deleted, ..Reload::default() };
+                log_steps(&effect);
+                self.outcome.add_steps(effect);
                 Ok(true)
             }
             Err(refusal) => {
@@ -203,39 +187,12 @@ impl<E, F: AsyncFnMut(Request) -> Result<Reply, E>> Application<'_, F> {
         Ok(None)
     }
 
-    async fn configure(&mut self, written: &Written) -> Result<(), E> {
-        let thing = Thing { noun: written.noun, name: written.name.clone() };
-        let (created, changes) =
-            self.ask(ask::configure(written.clone()), Some(&thing)).await?.unwrap_or_default();
-        self.outcome.changed.extend(changes.into_iter().map(|change| changed(&thing, change)));
-        if created {
-            let (noun, name) = (thing.noun.as_str(), thing.name.as_str());
-            tracing::debug!(noun, name, "definition created from the configuration file");
-            self.outcome.created.push(thing);
-        }
-        Ok(())
-    }
-
-    async fn unconfigure(&mut self, thing: Thing) -> Result<(), E> {
-        let (noun, name) = (thing.noun.as_str(), thing.name.as_str());
-        let answer = self.ask(ask::unconfigure(thing.noun, thing.name.clone()), Some(&thing)).await?;
-        let (deleted, stays, not_forwarded) = answer.unwrap_or_default();
-        if deleted {
-            tracing::warn!(
-                noun,
-                name,
-                not_forwarded,
-                "definition deleted: no longer in the configuration file"
-            );
-            self.outcome.deleted.push(thing);
-        } else if stays {
-            tracing::warn!(
-                noun,
-                name,
-                "definition is no longer in the configuration file, but may contain messages: delete it manually"
-            );
-            self.outcome.kept.push(thing);
-        }
+    async fn step(&mut self, step: Step) -> Result<(), E> {
+        let thing = step.thing();
+        let effect =
+            self.ask(ask::apply_step(step, self.flags.on_loss()), Some(&thing)).await?.unwrap_or_default();
+        log_steps(&effect);
+        self.outcome.add_steps(effect);
         Ok(())
     }
 
@@ -273,20 +230,10 @@ pub(crate) fn is_of_stream(file: &Declared, difference: &Difference) -> bool {
     is_set_by_stream && file.definitions.contains_key(&(Noun::Stream, difference.name.clone()))
 }
 
-/// The refusal of a change that would discard stored messages.
-pub(crate) fn refusal_of_discards(name: &str, found: &[Discard]) -> Refusal {
-    let summary = Discard::summary(found).unwrap_or_default();
-    Refusal::new(
-        Code::WouldDiscard,
-        name,
-        format!("{summary}: confirm with --discard, or with ?discard=true in the REST API"),
-    )
-}
-
 /// The refusal of a file's policies and defaults, if they discard stored messages and so need a confirmation.
 pub(crate) fn refusal_of_policies(found: &[Discard]) -> Option<Refusal> {
     let needs_confirmation = found.iter().any(|it| it.is_inherited && it.needs_confirmation);
-    needs_confirmation.then(|| refusal_of_discards("or [defaults]", found))
+    needs_confirmation.then(|| Discard::refusal("or [defaults]", found))
 }
 
 /// Waits until the latest change of policies or defaults has reached every destination.
@@ -305,11 +252,35 @@ fn is_about(defined: &Definition, thing: &Thing) -> bool {
     defined.written.noun == thing.noun && defined.written.name == thing.name
 }
 
-fn changed(thing: &Thing, change: Change) -> Changed {
-    let (noun, name) = (thing.noun.as_str(), thing.name.as_str());
-    let Change { setting, from, to } = &change;
-    tracing::info!(noun, name, setting, %from, %to, "definition updated to match the configuration file");
-    Changed { thing: thing.clone(), change }
+/// Logs the effect of steps that were applied.
+pub(super) fn log_steps(effect: &Reload) {
+    for Thing { noun, name } in &effect.created {
+        tracing::debug!(noun = noun.as_str(), name, "definition created from the configuration file");
+    }
+    for Changed { thing: Thing { noun, name }, change: Change { setting, from, to } } in &effect.changed {
+        tracing::info!(noun = noun.as_str(), name, setting, %from, %to, "definition updated to match the configuration file");
+    }
+    let not_forwarded: u64 = effect.discards.iter().map(|it| it.messages).sum();
+    for Thing { noun, name } in &effect.deleted {
+        tracing::warn!(
+            noun = noun.as_str(),
+            name,
+            not_forwarded,
+            "definition deleted: no longer in the configuration file"
+        );
+    }
+    for Thing { noun, name } in &effect.kept {
+        tracing::warn!(
+            noun = noun.as_str(),
+            name,
+            "definition is no longer in the configuration file, but may contain messages: delete it manually"
+        );
+    }
+}
+
+/// The change of policies, defaults and limits that a reload with these flags makes.
+pub(super) fn proposal(file: &Arc<Declared>, flags: ReloadFlags) -> Proposal {
+    if flags.sync { Proposal::Sync(Arc::clone(file)) } else { Proposal::File(Arc::clone(file)) }
 }
 
 /// Applies the definitions before anything is served. What is refused is logged and keeps nobody from starting: what ran
@@ -322,6 +293,10 @@ pub(crate) fn define(
     config: &Config,
     now: Now,
 ) -> Result<Reload, ServeError> {
+    if config.security.mode == SecurityMode::Secure && !config.development {
+        let removed = ask_early(engine, now, ask::removed_users())?.and_then(Result::ok).unwrap_or_default();
+        reply_early(engine, now, identities::identify(config, None, removed)?.request)?;
+    }
     let applied = apply(config, &config.broker, ReloadFlags::default(), async |request| {
         reply_early(engine, now, request)
     });
@@ -434,7 +409,7 @@ pub(crate) async fn redefine(
     let settings = started.engine_after_reload(config);
     let engine = async |request| {
         let mut change = handle.change().await;
-        if let Request::Configure(written) = &request
+        if let Request::Plan(PlanRequest::Apply(Step::Define(written), _)) = &request
             && before.switches(written)
         {
             change.end_drain(&written.name);
@@ -572,14 +547,16 @@ mod tests {
                     let items = known.iter().map(|(noun, name)| (*noun, (*name).to_owned())).collect();
                     Response::ConfiguredThings { items }
                 }
-                Request::Configure(written) => {
-                    asked.push(written.noun.named(&written.name));
-                    Response::Configured { created: true, changes: Vec::new() }
-                }
-                Request::Unconfigure { noun, name } => {
-                    asked.push(format!("no {}", noun.named(&name)));
-                    let deleted = noun == Noun::Join;
-                    Response::Unconfigured { deleted, stays: !deleted, not_forwarded: 0 }
+                Request::Plan(PlanRequest::Apply(step, _)) => {
+                    let (thing, mut effect) = (step.thing(), Reload::default());
+                    let (prefix, list) = match step {
+                        Step::Define(_) => ("", &mut effect.created),
+                        _ if thing.noun == Noun::Join => ("no ", &mut effect.deleted),
+                        _ => ("no ", &mut effect.kept),
+                    };
+                    asked.push(format!("{prefix}{}", thing.noun.named(&thing.name)));
+                    list.push(thing);
+                    Response::Planned(postroad_api::Planned::Effect(Box::new(effect)))
                 }
                 _ => Response::Differences { items: Vec::new(), next: None },
             })))

@@ -5,13 +5,11 @@ use crate::auth::login::Users;
 use crate::auth::passwords::Code as PasswordCode;
 use crate::cluster::MemberGate;
 use crate::handoff::admin::{AdminError, AdminHandle, ReloadFlags};
-use crate::startup::define::{
-    COMPARED, ReadFile, declared, is_of_stream, refusal_of_discards, refusal_of_policies,
-};
+use crate::startup::define::{COMPARED, ReadFile, declared, is_of_stream, proposal, refusal_of_policies};
 use crate::startup::sync;
 use postroad_api::{
     Change, Comparison, ConfigDiff, Declared, Difference, Discard, Exported, Proposal, Refused, Reload,
-    Thing, ask, changed,
+    Removed, Step, Thing, ask, changed,
 };
 use postroad_config::{Config, Password, SECRET_PREFIX, User, is_same_apart_from_paths};
 use postroad_model::definition::Noun;
@@ -28,6 +26,10 @@ pub(crate) struct Drift {
     pub(crate) diff: ConfigDiff,
     /// The effect of a reload.
     pub(crate) plan: Reload,
+    /// The steps for the definitions that the file lacks.
+    pub(crate) removals: Vec<Step>,
+    /// The definitions that differ in a setting which counts only at creation. They are refused, but no step depends on them.
+    pub(crate) fixed: Vec<Thing>,
 }
 
 /// The stored messages that a change would discard, in all stores.
@@ -92,20 +94,52 @@ async fn compare_definitions(handle: &AdminHandle, config: &Config) -> Result<Co
         found.plan.created.append(&mut part.plan.created);
         found.plan.changed.append(&mut part.plan.changed);
         found.plan.refused.append(&mut part.plan.refused);
-        found.plan.refused.extend(part.fixed.into_iter().map(|(it, _)| it));
+        found.plan.refused.extend(part.fixed.iter().map(|(it, _)| it.clone()));
+        found.fixed.append(&mut part.fixed);
     }
     Ok(found)
 }
 
-/// Compares a file with the broker. `handle` must have all permissions. The plan is that of a reload with these flags.
+/// The steps that delete the `surplus`, and release the other definitions that have left the file.
+fn removals(gone: impl Iterator<Item = (Noun, String)>, surplus: Vec<Thing>) -> Vec<Step> {
+    let deleted: Removed = surplus.iter().map(|it| (it.noun, it.name.clone())).collect();
+    let released =
+        gone.filter(|key| !deleted.contains(key)).map(|(noun, name)| Step::Release(Thing { noun, name }));
+    released.chain(surplus.into_iter().map(Step::Delete)).collect()
+}
+
+/// Has the engine check each step of a reload for permission and loss, and adds the result to the plan.
+async fn check_steps(
+    caller: &AdminHandle,
+    config: &Config,
+    removals: &[Step],
+    flags: ReloadFlags,
+    plan: &mut Reload,
+) -> Result<(), AdminError> {
+    let changed_bridges = plan.changed.iter().map(|it| it.thing.clone()).filter(|it| it.noun == Noun::Bridge);
+    let removed: Arc<Removed> = Arc::new(
+        removals.iter().map(Step::thing).chain(changed_bridges).map(|it| (it.noun, it.name)).collect(),
+    );
+    let defined = config.definitions.iter().map(|it| Step::Define(it.written.clone()));
+    let steps: Vec<Step> = defined.chain(removals.iter().cloned()).collect();
+    for page in steps.chunks(COMPARED) {
+        plan.add_steps(
+            caller.ask(ask::check_steps(page.to_vec(), flags.on_loss(), Arc::clone(&removed))).await?,
+        );
+    }
+    Ok(())
+}
+
+/// Compares a file with the broker. The plan is that of a reload by the caller with these flags. No name in it is hidden.
 pub(crate) async fn compare(
-    handle: &AdminHandle,
+    caller: &AdminHandle,
     config: &Config,
     gate: Option<&MemberGate>,
     flags: ReloadFlags,
 ) -> Result<Drift, AdminError> {
+    let handle = &caller.unrestricted();
     let (file, config) = (handle.file(), &*sync::overruling(config, flags));
-    let Comparison { differences: mut items, mut plan, .. } = compare_definitions(handle, config).await?;
+    let Comparison { differences: mut items, mut plan, fixed } = compare_definitions(handle, config).await?;
     let declared = Arc::new(declared(config));
     let has = |noun, name: &str| declared.definitions.contains_key(&(noun, name.to_owned()));
     let is_same = |it: &Difference| {
@@ -116,28 +150,21 @@ pub(crate) async fn compare(
     let made_users: Vec<&Exported> = things.iter().filter(|it| it.written.noun == Noun::User).collect();
     let surplus = sync::surplus(config, &things);
     items.extend(surplus.iter().map(|it| whole(it.noun, &it.name, "missing", "defined")));
-    for (noun, name) in
-        handle.ask(ask::list_configured()).await?.into_iter().filter(|(noun, name)| !has(*noun, name))
-    {
-        let runs_as = if noun == Noun::Stream { Noun::Queue } else { noun };
-        if things.iter().any(|it| it.written.noun == runs_as && it.written.name == name) {
-            let list = if runs_as.holds_messages() { &mut plan.kept } else { &mut plan.deleted };
-            list.push(Thing { noun, name });
-        }
-    }
-    if flags.sync {
-        sync::plan(handle, surplus, flags.discard, &mut plan).await?;
-    }
+    let gone = handle.ask(ask::list_configured()).await?.into_iter().filter(|(noun, name)| !has(*noun, name));
+    let removals = removals(gone, if flags.sync { surplus } else { Vec::new() });
+    check_steps(caller, config, &removals, flags, &mut plan).await?;
     let mut settings = Vec::new();
     if !config.development {
         settings = changed_defaults(&defaults, &config.broker.defaults);
-        if plan_discards(handle, declared, flags.discard, &mut plan).await? {
+        if plan_discards(handle, declared, flags, &mut plan).await? {
             plan.settings.clone_from(&settings);
         }
     }
     let of_defaults = plan.settings.len();
     plan.settings.extend(file.applied().iter().flat_map(|applied| changed_settings(applied, config)));
     plan.settings.extend(changed_users(&file, config, &made_users, gate).await?);
+    let mut seen = BTreeSet::new();
+    plan.refused.retain(|it| seen.insert((it.thing.noun, it.thing.name.clone(), it.code.clone())));
     plan.needs_restart = file.needs_restart(config);
     let on_disk = file.then(config, &Reload::default());
     items.sort_by(|one, other| (one.noun.as_str(), &one.name).cmp(&(other.noun.as_str(), &other.name)));
@@ -155,7 +182,7 @@ pub(crate) async fn compare(
     let (needs_restart, discards) = (plan.needs_restart.clone(), plan.discards.clone());
     let diff =
         ConfigDiff { file: file.path(), items, refused: all_refused, settings, needs_restart, discards };
-    Ok(Drift { diff, plan })
+    Ok(Drift { diff, plan, removals, fixed: fixed.into_iter().map(|(it, _)| it.thing).collect() })
 }
 
 /// Adds the discarded messages to a plan, and removes what a reload would hold back. Returns whether it would apply the policies
@@ -163,10 +190,12 @@ pub(crate) async fn compare(
 async fn plan_discards(
     handle: &AdminHandle,
     file: Arc<Declared>,
-    is_confirmed: bool,
+    flags: ReloadFlags,
     plan: &mut Reload,
 ) -> Result<bool, AdminError> {
-    let refusal = match discards(handle, Proposal::File(Arc::clone(&file))).await {
+    let is_confirmed = flags.discard;
+    let deleted = std::mem::take(&mut plan.discards);
+    let refusal = match discards(handle, proposal(&file, flags)).await {
         Ok(found) => {
             plan.discards = found;
             refusal_of_policies(&plan.discards).filter(|_| !is_confirmed)
@@ -183,7 +212,7 @@ async fn plan_discards(
     plan.refused.extend(refusal.map(|refusal| refused(Noun::Policy, refusal)));
     let held_back = found.iter().filter(|it| it.needs_confirmation && !is_confirmed);
     plan.refused.extend(
-        held_back.map(|it| refused(it.kind.noun(), refusal_of_discards(&it.name, std::slice::from_ref(it)))),
+        held_back.map(|it| refused(it.kind.noun(), Discard::refusal(&it.name, std::slice::from_ref(it)))),
     );
     let is_applied = |thing: &Thing| {
         (has_policies || thing.noun != Noun::Policy) && !plan.refused.iter().any(|it| it.thing == *thing)
@@ -191,6 +220,8 @@ async fn plan_discards(
     plan.created.retain(is_applied);
     plan.deleted.retain(is_applied);
     plan.changed.retain(|it| is_applied(&it.thing));
+    plan.discards.retain(|it| !deleted.iter().any(|other| (other.kind, &other.name) == (it.kind, &it.name)));
+    plan.discards.extend(deleted);
     Ok(has_policies)
 }
 

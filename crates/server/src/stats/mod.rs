@@ -158,6 +158,9 @@ pub(crate) async fn look(
     let after = statistics.table().next_stores_after();
     let stores = store_round(admin, after).await?;
     take_clients(admin, statistics, at).await?;
+    let leftovers = admin.ask(ask::leftovers()).await?;
+    statistics.table().leftovers = leftovers;
+    statistics.table().refused.clone_from(&admin.file().refused);
     let joins = admin.ask(ask::list_joins(None)).await?;
     let links = admin.ask(ask::list_definitions(Noun::Link, None, usize::MAX)).await?;
     let mut bridges = admin.ask(ask::list_definitions(Noun::Bridge, None, usize::MAX)).await?;

@@ -115,6 +115,10 @@ pub(crate) struct Table {
     pub(crate) members: Vec<crate::cluster::MemberView>,
     /// The sites, if the cluster has any.
     pub(crate) sites: Vec<postroad_api::SiteView>,
+    /// The definitions of the file that are not in force.
+    pub(crate) refused: Vec<postroad_api::Refused>,
+    /// The backlogs that have outlasted their definitions.
+    pub(crate) leftovers: Vec<postroad_api::StoppedView>,
     /// The latest call of a cluster at this single broker: from where, and when.
     pub(crate) called_as_member: Option<(std::net::IpAddr, WallMs)>,
     at: WallMs,

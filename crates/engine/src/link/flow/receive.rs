@@ -426,6 +426,11 @@ impl Intake<'_> {
             crate::manage::rules::note_dead_letter(&mut self.broker.storage);
         }
         let is_returning = event.extra.as_ref().is_some_and(|extra| home::is_returning(&extra.path));
+        let may_be_missed = self.state().links.rosters.has_predecessor
+            && marks[0].is_none()
+            && self.target.is_some()
+            && self.target == self.state().fanout.log;
+        let publication = may_be_missed.then(|| event.clone());
         let arrival = if is_returning && self.is_stored && self.state().stores[store].is_transmission() {
             home::pass_on_disk(self.broker, store, event)
         } else if self.is_gone_after_crash(event) {
@@ -444,6 +449,9 @@ impl Intake<'_> {
         }
         if let (Arrival::Stored(_), Some(origin), Some(log)) = (&arrival, origin, self.state().fanout.log) {
             marks.into_iter().flatten().for_each(|mark| mark.set(&mut self.broker.storage, log, origin));
+            if let Some(publication) = publication {
+                crate::topic::missed::keep(self.broker, &publication, marks[1].is_some());
+            }
         }
         match arrival {
             Arrival::Stored(_) => Ok(()),

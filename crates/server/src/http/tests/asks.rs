@@ -187,6 +187,17 @@ impl Asker {
         self.ask(ask::discards(postroad_api::Proposal::File(file()).into(), postroad_model::id::StoreKey(0)));
         self.ask(ask::configure_policies(file()));
         self.ask(ask::advance_policies());
+        self.ask(ask::sync_policies(file()));
+        let step = postroad_api::Step::Define(Written::new("g", &QueueSettings::default()));
+        let keep = postroad_api::OnLoss::Keep;
+        self.ask(ask::check_steps(vec![step.clone()], keep, Default::default()));
+        assert_eq!(self.ask(ask::apply_step(step, keep)).created.len(), 1);
+        let bridge = serde_json::json!({ "address": ["amqp://far"], "send": [{ "from": "g" }] });
+        self.ask(ask::put_bridge("planned".into(), serde_json::from_value(bridge).unwrap(), keep));
+        self.ask(ask::delete_bridge("planned".into(), keep));
+        self.ask(ask::leftovers());
+        self.ask(ask::removed_users());
+        self.ask(ask::identify_users(Default::default(), Vec::new()));
         self.ask(ask::compare(Vec::new()));
         self.ask(ask::export(None));
         self.ask(ask::unconfigure(Noun::Queue, "f".into()));

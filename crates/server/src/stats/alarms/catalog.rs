@@ -245,6 +245,24 @@ alarms! {
         recovery: format!("Subscription {} is running again, or was deleted", view.name),
         headline: Fixed("Subscriptions are stopped by a missing permission."),
     }
+    DefinitionRefused { first: &'a postroad_api::Refused, definitions: u64 } => {
+        code: "DEFINITION_REFUSED", severity: Warn, subject: Subject::File,
+        text: format!("{} of the configuration file could not be applied", plural(definitions, "definition")),
+        remedy: format!(
+            "See 'postroad config diff', correct the file, and reload it. {}: {}.",
+            capital(&first.thing.noun.named(&first.thing.name)), first.message
+        ),
+        recovery: "The configuration file is in force",
+        headline: Fixed("A part of the configuration file is not in force."),
+    }
+    BacklogKept { view: &'a StoppedView } => {
+        code: "BACKLOG_KEPT", severity: Warn,
+        subject: if view.noun == "join" { Subject::Join(view.name.clone()) } else { Subject::Subscription(view.name.clone()) },
+        text: format!("{} {} is kept for its backlog", capital(&view.noun), view.name),
+        remedy: format!("{}. Let it finish, restore the definition, or discard the messages with 'postroad {} delete'.", capital(&view.reason), view.noun),
+        recovery: format!("The backlog of {} {} was forwarded, restored or deleted", view.noun, view.name),
+        headline: Fixed("Removed definitions have left messages behind."),
+    }
     TransactionInDoubt { transactions: u64 } => {
         code: "TRANSACTION_IN_DOUBT", severity: Warn, subject: Subject::ThisBroker,
         text: format!("{} {} in doubt", plural(transactions, "XA transaction"), if transactions == 1 { "is" } else { "are" }),

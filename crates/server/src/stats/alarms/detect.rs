@@ -200,6 +200,12 @@ impl Found {
         for view in &status.stopped {
             self.raise(Condition::SubscriptionStopped { view });
         }
+        for view in &table.leftovers {
+            self.raise(Condition::BacklogKept { view });
+        }
+        if let Some(first) = table.refused.first() {
+            self.raise(Condition::DefinitionRefused { first, definitions: table.refused.len() as u64 });
+        }
         for line in table.joins() {
             if let Some(since) = line.waits_since {
                 self.raise_after(PATIENCE, since, Condition::JoinWaits { join: &line.view });

@@ -45,6 +45,8 @@ pub(crate) const PAUSED: &str = "it is paused";
 #[derive(Clone, Debug)]
 pub(crate) enum Subject {
     ThisBroker,
+    /// The configuration file, which may name any destination.
+    File,
     Broker(String),
     Budget(String),
     Member(String),
@@ -62,7 +64,7 @@ impl Subject {
     /// The members `noun` and `object` in REST.
     fn noun_and_object(&self) -> (&'static str, String) {
         match self {
-            Self::ThisBroker => ("broker", String::new()),
+            Self::ThisBroker | Self::File => ("broker", String::new()),
             Self::Broker(name) | Self::Budget(name) => ("broker", name.clone()),
             Self::Member(name) => ("member", name.clone()),
             Self::Site(name) => ("site", name.clone()),

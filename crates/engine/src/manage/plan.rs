@@ -1,0 +1,315 @@
+//! The one check of a change of configuration for permission and loss (CFG-12). A dry run reports it, and a change begins with it.
+
+use crate::access::requests::Operator;
+use crate::admin::{
+    Changed, Discard, OnLoss, PlanRequest, Planned, Refused, Reload, Removed, Response, Step, StoreKind,
+    Thing, Written,
+};
+use crate::broker::Broker;
+use crate::client::bridge_of;
+use crate::engine::Engine;
+use crate::manage::configure::{self, Words};
+use crate::manage::holdings::{self, Holder};
+use crate::manage::{bridges, definitions, discards, leftovers, links, object_changes, stores};
+use crate::state::State;
+use postroad_model::definition::{BridgeSettings, Noun, Plain};
+use postroad_model::id::StoreKey;
+use postroad_model::refusal::{Code, Refusal};
+use postroad_record::Fact;
+
+pub(super) fn answer(
+    engine: &mut Engine,
+    request: PlanRequest,
+    by: Option<&str>,
+) -> Result<Response, Refusal> {
+    let planned = match request {
+        PlanRequest::Check(steps, on_loss, removed) => {
+            let checker = Checker { broker: &engine.broker, by, on_loss, removed: &removed };
+            let mut plan = Reload::default();
+            for step in &steps {
+                match checker.check(step) {
+                    Ok(verdict) => plan.add_steps(verdict.effect),
+                    Err(Refusal { code, message, .. }) => {
+                        plan.refused.push(Refused {
+                            thing: step.thing(),
+                            line: 0,
+                            code: code.as_str().to_owned(),
+                            message,
+                        });
+                    }
+                }
+            }
+            Planned::Effect(Box::new(plan))
+        }
+        PlanRequest::Apply(step, on_loss) => Planned::Effect(Box::new(apply(engine, step, on_loss)?)),
+        PlanRequest::Bridge(name, settings, on_loss) => {
+            return change_bridge(engine, name, settings, on_loss, by);
+        }
+        PlanRequest::Leftovers => Planned::Leftovers(leftovers::views(engine.state())),
+        PlanRequest::RemovedUsers => Planned::RemovedUsers(engine.state().removed_users()),
+        PlanRequest::Identify { verifiers, returned } => {
+            engine.broker.identify_users(verifiers, &returned);
+            return Ok(Response::Done);
+        }
+    };
+    Ok(Response::Planned(planned))
+}
+
+/// A step that may be applied.
+#[derive(Default)]
+struct Verdict {
+    effect: Reload,
+    /// The places whose messages the operator has given up.
+    discarded: Vec<Holder>,
+}
+
+struct Checker<'a> {
+    broker: &'a Broker,
+    /// The principal whose permissions apply, besides those of the file's author.
+    by: Option<&'a str>,
+    on_loss: OnLoss,
+    removed: &'a Removed,
+}
+
+impl Checker<'_> {
+    const fn state(&self) -> &State {
+        &self.broker.storage.state
+    }
+
+    fn authorize(&self, check: impl FnOnce(Operator<'_>) -> Result<(), Refusal>) -> Result<(), Refusal> {
+        self.by.map_or(Ok(()), |principal| check(Operator { state: self.state(), principal }))
+    }
+
+    fn check(&self, step: &Step) -> Result<Verdict, Refusal> {
+        let (state, thing) = (self.state(), step.thing());
+        let is_release = match step {
+            Step::Define(written) => return self.check_definition(written, &thing),
+            Step::Release(_) => true,
+            Step::Delete(_) => false,
+        };
+        if !configure::exists(state, thing.noun, &thing.name) {
+            return Ok(Verdict::default());
+        }
+        let settled =
+            if thing.noun == Noun::Link { links::check_nothing_in_doubt(state, &thing.name) } else { Ok(()) };
+        if is_release && (thing.noun.holds_messages() || thing.noun == Noun::Stream || settled.is_err()) {
+            return Ok(Verdict {
+                effect: Reload { kept: vec![thing], ..Reload::default() },
+                ..Verdict::default()
+            });
+        }
+        if !is_release {
+            self.authorize(|operator| operator.delete(&thing))?;
+        }
+        settled?;
+        let holders = holdings::of(state, &thing);
+        let mut verdict = self.check_loss(&thing, &holders)?;
+        match holders[..] {
+            [Holder::Store(key)] => self.check_store(&thing, key)?,
+            [Holder::Subscription(key)] if thing.noun == Noun::NamedObject => {
+                self.confirm(&thing, "its position")?;
+                if let Some(consumer) = state.consumer_of(key).filter(|it| self.stays(*it)) {
+                    return Err(self.broker.in_use(key, consumer));
+                }
+            }
+            _ => {}
+        }
+        if !verdict.effect.kept.contains(&thing) {
+            verdict.effect.deleted.push(thing);
+        }
+        Ok(verdict)
+    }
+
+    fn check_definition(&self, written: &Written, thing: &Thing) -> Result<Verdict, Refusal> {
+        let state = self.state();
+        let Some(words) = Words::if_new(state, written) else { return Ok(Verdict::default()) };
+        if words.is_undoing && written.undo == crate::admin::Undo::Everything {
+            self.authorize(|operator| operator.redefine(written))?;
+        }
+        if thing.noun != Noun::Bridge {
+            match holdings::of(state, thing)[..] {
+                [Holder::Store(key)] => {
+                    let store = &state.stores[key];
+                    let wanted =
+                        state.resolver().altered_store(store, configure::wanted_store(state, store, &words)?);
+                    stores::check_alteration(store, &wanted)?;
+                }
+                [Holder::Subscription(key)] if thing.noun == Noun::NamedObject => {
+                    let object = &state.objects[&key];
+                    if words.settle(&thing.name, Some(&*object.settings))?.0.selector
+                        != object.settings.selector
+                    {
+                        object_changes::check_unused(state, object, "alter")?;
+                    }
+                }
+                _ => {}
+            }
+            return Ok(Verdict::default());
+        }
+        let (settings, _) =
+            words.settle::<BridgeSettings>(&thing.name, configure::plain(state, &thing.name))?;
+        let dropped = bridges::dropped(state, &thing.name, Some(&settings));
+        self.check_loss(thing, &dropped.into_iter().map(Holder::Subscription).collect::<Vec<_>>())
+    }
+
+    /// Decides what becomes of the messages in places that a step removes.
+    fn check_loss(&self, thing: &Thing, holders: &[Holder]) -> Result<Verdict, Refusal> {
+        let mut verdict = Verdict::default();
+        for &holder in holders {
+            let Some(loss) = holder.loss(self.state(), thing) else { continue };
+            match (self.on_loss, holder) {
+                (OnLoss::Keep, Holder::Join(_)) => verdict.effect.kept.push(thing.clone()),
+                (OnLoss::Keep, Holder::Subscription(key)) => {
+                    verdict
+                        .effect
+                        .kept
+                        .push(Thing { noun: Noun::Subscription, name: leftovers::name_of(key) });
+                }
+                _ => {
+                    self.authorize(|operator| operator.discard(holder))?;
+                    verdict.effect.discards.push(loss);
+                    verdict.discarded.push(holder);
+                }
+            }
+        }
+        if let messages @ 1.. = verdict.effect.discards.iter().map(|it| it.messages).sum::<u64>() {
+            self.confirm(thing, &format!("{messages} messages"))?;
+        }
+        Ok(verdict)
+    }
+
+    fn confirm(&self, thing: &Thing, loss: &str) -> Result<(), Refusal> {
+        if self.on_loss == OnLoss::Discard {
+            return Ok(());
+        }
+        let text = format!(
+            "the change of {} would discard {loss}: keep the definition, or confirm with --discard",
+            thing.noun.named(&thing.name)
+        );
+        Err(Refusal::new(Code::WouldDiscard, &thing.name, text))
+    }
+
+    /// Refuses to delete a store that is still in use after the plan's earlier steps.
+    fn check_store(&self, thing: &Thing, key: StoreKey) -> Result<(), Refusal> {
+        let state = self.state();
+        let store = &state.stores[key];
+        let readers = store.channel().into_iter().flat_map(|channel| &channel.readers.all);
+        let objects = readers.filter_map(|reader| state.readers[*reader].who.object());
+        let goes = |key: &_| bridges::owner_of(state, *key).is_some_and(|it| self.removes(Noun::Bridge, it));
+        if let count @ 1.. = objects.filter(|key| !goes(key)).count() {
+            self.confirm(thing, &format!("{count} subscriptions"))?;
+        }
+        let mut joins = stores::joins_at(state, key);
+        joins.retain(|join| !self.removes(Noun::Join, &state.joins[join].name));
+        let consumers = store.consumers.iter().filter(|it| self.stays(**it)).count();
+        stores::check_unused(state, store, &joins, consumers)?;
+        if self.on_loss != OnLoss::Discard {
+            stores::check_empty(state, store)?;
+            stores::check_forwarded(state, &thing.name, &joins)?;
+        }
+        Ok(())
+    }
+
+    fn removes(&self, noun: Noun, name: &str) -> bool {
+        self.removed.contains(&(noun, name.to_owned()))
+    }
+
+    /// Whether a consumer outlasts the bridges and links that the plan removes.
+    fn stays(&self, consumer: crate::command::ConsumerKey) -> bool {
+        let conn = self.broker.clients.consumers[consumer].conn;
+        let bridge = self.broker.clients.conns.get(&conn).and_then(|conn| bridge_of(&conn.client));
+        !bridge.is_some_and(|name| self.removes(Noun::Bridge, name))
+            && !self.state().links.of_conn(conn).is_some_and(|link| self.removes(Noun::Link, &link.name))
+    }
+}
+
+/// Checks a step, and applies it in the same turn.
+pub(super) fn apply(engine: &mut Engine, step: Step, on_loss: OnLoss) -> Result<Reload, Refusal> {
+    let checker = Checker { broker: &engine.broker, by: None, on_loss, removed: &Removed::new() };
+    let Verdict { mut effect, discarded } = checker.check(&step)?;
+    let thing = step.thing();
+    if let Step::Define(written) = step {
+        let evicted = discards::of_definition(engine.state(), &written);
+        if let Some(found) = evicted.filter(|it| it.needs_confirmation && on_loss != OnLoss::Discard) {
+            return Err(Discard::refusal(&thing.name, &[found]));
+        }
+        let (created, changes) = configure::configure_thing(&mut engine.broker, written)?;
+        effect.changed.extend(changes.into_iter().map(|change| Changed { thing: thing.clone(), change }));
+        effect.created.extend(created.then_some(thing));
+    } else if let Some(join) = configure::join_named(engine.state(), &thing.name)
+        .filter(|_| thing.noun == Noun::Join && effect.deleted.is_empty())
+    {
+        let key = join.key;
+        leftovers::keep_join(engine.storage(), key);
+    } else {
+        if configure::said(engine.state(), thing.noun, &thing.name).is_some() {
+            engine.storage().record_fact(Fact::Configured {
+                noun: thing.noun,
+                name: thing.name.clone(),
+                settings: None,
+            });
+        }
+        if !effect.deleted.is_empty() {
+            delete(engine, thing)?;
+        }
+    }
+    discard(&mut engine.broker, discarded);
+    Ok(effect)
+}
+
+fn delete(engine: &mut Engine, thing: Thing) -> Result<(), Refusal> {
+    let broker = &mut engine.broker;
+    match (thing.noun, &holdings::of(&broker.storage.state, &thing)[..]) {
+        (Noun::Queue, _) => {
+            drop(stores::delete_store(broker, StoreKind::Queue, &thing.name, false, false, true)?)
+        }
+        (Noun::Channel, _) => {
+            drop(stores::delete_store(broker, StoreKind::Channel, &thing.name, false, false, true)?)
+        }
+        (Noun::Join, [Holder::Join(key)]) => broker.end_join(*key),
+        (Noun::NamedObject, [Holder::Subscription(key)]) => broker.delete_object_now(*key),
+        (noun, _) => drop(definitions::delete_definition(engine, noun, thing.name)?),
+    }
+    Ok(())
+}
+
+/// Deletes the leftovers of a step that has succeeded. Stores and joins have gone with their definitions.
+fn discard(broker: &mut Broker, holders: Vec<Holder>) {
+    for holder in holders {
+        if let Holder::Subscription(key) = holder {
+            broker.delete_object_now(key);
+        }
+    }
+}
+
+fn change_bridge(
+    engine: &mut Engine,
+    name: String,
+    settings: Option<Box<BridgeSettings>>,
+    on_loss: OnLoss,
+    by: Option<&str>,
+) -> Result<Response, Refusal> {
+    // A command that names the bridge also gives up the backlog of a changed filter.
+    let dropped = match settings.as_deref() {
+        Some(settings) if on_loss == OnLoss::Discard => bridges::replaced(engine.state(), &name, settings),
+        settings => bridges::dropped(engine.state(), &name, settings),
+    };
+    let holders: Vec<_> = dropped.into_iter().map(Holder::Subscription).collect();
+    let checker = Checker { broker: &engine.broker, by, on_loss, removed: &Removed::new() };
+    // Scripts know this refusal of a command as `ILLEGAL_STATE`.
+    let verdict =
+        checker.check_loss(&Thing { noun: Noun::Bridge, name: name.clone() }, &holders).map_err(|it| {
+            if it.code == Code::WouldDiscard { Refusal { code: Code::IllegalState, ..it } } else { it }
+        })?;
+    let response = match settings {
+        Some(settings) => definitions::put_definition(engine, &name, settings.wrap())?,
+        None => definitions::delete_definition(engine, Noun::Bridge, name.clone())?,
+    };
+    discard(&mut engine.broker, verdict.discarded);
+    match response {
+        Response::Definition(view) => {
+            definitions::definition_response(engine.state(), Noun::Bridge, &name, view.created)
+        }
+        deleted => Ok(deleted),
+    }
+}
