@@ -407,6 +407,7 @@ impl Engine {
             Task::Sessions => SessionManager::new(&mut self.broker).run(),
             Task::ForgetDelays => self.storage().forget_delays(),
             Task::ClockSteps => self.review_clock_steps(),
+            Task::Leftovers => crate::manage::leftovers::sweep(&mut self.broker),
             Task::Retire => retire::go_on_retiring(self),
             Task::ApplyPolicies => crate::manage::policies::apply_some(&mut self.broker),
             Task::Replenish(producer) => {

@@ -97,6 +97,8 @@ pub(crate) enum Task {
     ForgetDelays,
     /// Go through what waits for a broker that is retired.
     Retire,
+    /// Delete the subscriptions that were kept for a backlog which is gone.
+    Leftovers,
     /// Give destinations the settings of changed policies and defaults.
     ApplyPolicies,
     /// Give credit to a producer that waited for a full queue.
@@ -144,6 +146,7 @@ impl Task {
             | Self::ApplyPolicies
             | Self::Replenish(_)
             | Self::ForgetDelays
+            | Self::Leftovers
             | Self::Retire => None,
         }
     }

@@ -75,6 +75,12 @@ impl RawFact {
             ("~delayed", name) => {
                 let (place, event) = placed_event(name).ok_or(Unreadable)?;
                 Fact::Delayed { place, event, delay: self.parse(from_json)? }
+}
+            ("~user", _) => Fact::UserIdentity { principal: name, identity: self.parse(from_json)? },
+            ("~leftover", key) => Fact::Leftover { object: object_key(key)?, leftover: self.parse(from_json)? },
+            ("~missed", both) => {
+                let (key, filter) = both.split_once(' ').ok_or(Unreadable)?;
+                Fact::Missed { object: object_key(key)?, filter: filter.to_owned(), range: self.parse(from_json)? }
             }
             ("~mqi alias", _) => self.mqi_attributes(Noun::Alias)?,
             ("~mqi remote", _) => self.mqi_attributes(Noun::Remote)?,
@@ -154,6 +160,9 @@ impl From<Fact> for RawFact {
                 };
                 Self::new("~delayed", name, delay.as_ref().map(to_json))
             }
+            Fact::UserIdentity { principal, identity } => Self::new("~user", principal, identity.as_ref().map(to_json)),
+            Fact::Leftover { object, leftover } => Self::new("~leftover", object.0.to_string(), leftover.as_ref().map(to_json)),
+            Fact::Missed { object, filter, range } => Self::new("~missed", format!("{} {filter}", object.0), range.as_ref().map(to_json)),
             Fact::Unknown(raw) => raw,
         }
     }
@@ -183,11 +192,15 @@ fn broker_id(text: &str) -> Result<BrokerId, Unreadable> {
     BrokerId::parse(text).ok_or(Unreadable)
 }
 
+fn object_key(text: &str) -> Result<ObjectKey, Unreadable> {
+    text.parse().map(ObjectKey).map_err(|_| Unreadable)
+}
+
 fn from_json<T: DeserializeOwned>(text: &str) -> Option<T> {
     serde_json::from_str(text).ok()
 }
 
 fn to_json(value: &impl Serialize) -> String {
-    // Invariant: the only map in a fact has numbers as keys, and nothing else can fail to serialize.
+    // Invariant: the maps in facts have numbers or strings as keys, and nothing else can fail to serialize.
     serde_json::to_string(value).expect("a fact has a JSON form")
 }
