@@ -196,13 +196,13 @@ def test_a_subscription_that_may_receive_nothing_raises_an_alarm(site):
 
 
 @pytest.mark.parametrize("by", ["reload", "restart"])
-def test_a_user_that_returns_to_the_file_inherits_no_subscription(site, by):
+def test_a_user_that_returns_to_the_file_with_another_password_inherits_no_subscription(site, by):
     def apply(text):
         site.config.write_text(text)
         site.restart() if by == "restart" else site.api.must("POST", "config", "reload")
 
-    def subscribe(user):
-        with Client(site.amqp_port, user, user=user, password="p") as client:
+    def subscribe(user, password="p"):
+        with Client(site.amqp_port, user, user=user, password=password) as client:
             client.receiver("private/+", name="mail", capability="topic", durable=True, credit=0)
 
     site.api.must("PUT", "authorities", "all", body={"who": "anyone", "allow": ["receive"]})
@@ -212,9 +212,9 @@ def test_a_user_that_returns_to_the_file_inherits_no_subscription(site, by):
     subscribe("jo")
     subscribe("pay")
     apply(without)
-    apply(with_jo)
+    apply(with_jo.replace('"jo"\npassword = "p"', '"jo"\npassword = "other"'))
     with pytest.raises(Refused, match="belongs to another user"):
-        subscribe("jo")
+        subscribe("jo", "other")
     subscribe("pay")
 
 

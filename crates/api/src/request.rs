@@ -677,7 +677,11 @@ impl Request {
                     | Self::Interest(_)
                     | Self::Topic(T::Status { .. } | T::Match { .. } | T::Figures(_))
                     | Self::Compare(_)
-| Self::Plan(crate::PlanRequest::Check(..) | crate::PlanRequest::Leftovers | crate::PlanRequest::RemovedUsers)
+                    | Self::Plan(
+                        crate::PlanRequest::Check(..)
+                            | crate::PlanRequest::Leftovers
+                            | crate::PlanRequest::RemovedUsers
+                    )
                     | Self::Export { .. }
                     | Self::ListConfigured
                     | Self::ListDifferences { .. }

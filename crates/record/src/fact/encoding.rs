@@ -72,10 +72,16 @@ impl RawFact {
             ("~leaf", "delegation") => Fact::Delegation(self.parse(from_json)?),
             ("~resolved-home", _) => Fact::HomeResolved { subscription: name, holds },
             ("~user", _) => Fact::UserIdentity { principal: name, identity: self.parse(from_json)? },
-            ("~leftover", key) => Fact::Leftover { object: object_key(key)?, leftover: self.parse(from_json)? },
+            ("~leftover", key) => {
+                Fact::Leftover { object: object_key(key)?, leftover: self.parse(from_json)? }
+            }
             ("~missed", both) => {
                 let (key, filter) = both.split_once(' ').ok_or(Unreadable)?;
-                Fact::Missed { object: object_key(key)?, filter: filter.to_owned(), range: self.parse(from_json)? }
+                Fact::Missed {
+                    object: object_key(key)?,
+                    filter: filter.to_owned(),
+                    range: self.parse(from_json)?,
+                }
             }
             ("~mqi alias", _) => self.mqi_attributes(Noun::Alias)?,
             ("~mqi remote", _) => self.mqi_attributes(Noun::Remote)?,
@@ -148,9 +154,15 @@ impl From<Fact> for RawFact {
                 let value = format!("{}\n{target}", settings.to_json());
                 Self::new(&format!("~mqi {}", noun.as_str()), name, Some(value))
             }
-            Fact::UserIdentity { principal, identity } => Self::new("~user", principal, identity.as_ref().map(to_json)),
-            Fact::Leftover { object, leftover } => Self::new("~leftover", object.0.to_string(), leftover.as_ref().map(to_json)),
-            Fact::Missed { object, filter, range } => Self::new("~missed", format!("{} {filter}", object.0), range.as_ref().map(to_json)),
+            Fact::UserIdentity { principal, identity } => {
+                Self::new("~user", principal, identity.as_ref().map(to_json))
+            }
+            Fact::Leftover { object, leftover } => {
+                Self::new("~leftover", object.0.to_string(), leftover.as_ref().map(to_json))
+            }
+            Fact::Missed { object, filter, range } => {
+                Self::new("~missed", format!("{} {filter}", object.0), range.as_ref().map(to_json))
+            }
             Fact::Unknown(raw) => raw,
         }
     }

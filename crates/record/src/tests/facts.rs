@@ -82,8 +82,19 @@ fn samples() -> Vec<Fact> {
         mqi(Noun::Alias, "JOBS", "jobs"),
         mqi(Noun::Remote, "PAY", "PAY@H"),
         mqi(Noun::Topic, "SPORT", "sport"),
-        Fact::UserIdentity { principal: "app".into(), identity: Some(crate::UserIdentity { verifier: "v".into(), disowned: [].into() }) },
-        Fact::Leftover { object, leftover: Some(crate::Leftover { noun: Noun::Bridge, name: "b".into(), successor: "s".into(), last: 9 }) },
+        Fact::UserIdentity {
+            principal: "app".into(),
+            identity: Some(crate::UserIdentity { verifier: "v".into(), disowned: [].into() }),
+        },
+        Fact::Leftover {
+            object,
+            leftover: Some(crate::Leftover {
+                noun: Noun::Bridge,
+                name: "b".into(),
+                successor: "s".into(),
+                last: 9,
+            }),
+        },
         Fact::Missed { object, filter: "news/#".into(), range: Some(1..4) },
     ]
 }
