@@ -156,9 +156,8 @@ impl Broker {
     pub(crate) fn run(
         config: &Config,
         engine_thread: EngineThread,
-        begun: Begun,
+        Begun { storage, journal, clock, bound, leading, founder }: Begun,
     ) -> Result<Self, ServeError> {
-        let Begun { storage, journal, clock, bound, leading, founder } = begun;
         let Storage { mut engine, writer, reader, recovered } = storage;
         // The definitions of a cluster were made once for all members.
         let (applied, users, leader, gate) = match leading {
