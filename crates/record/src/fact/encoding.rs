@@ -77,10 +77,16 @@ impl RawFact {
                 Fact::Delayed { place, event, delay: self.parse(from_json)? }
 }
             ("~user", _) => Fact::UserIdentity { principal: name, identity: self.parse(from_json)? },
-            ("~leftover", key) => Fact::Leftover { object: object_key(key)?, leftover: self.parse(from_json)? },
+            ("~leftover", key) => {
+                Fact::Leftover { object: object_key(key)?, leftover: self.parse(from_json)? }
+            }
             ("~missed", both) => {
                 let (key, filter) = both.split_once(' ').ok_or(Unreadable)?;
-                Fact::Missed { object: object_key(key)?, filter: filter.to_owned(), range: self.parse(from_json)? }
+                Fact::Missed {
+                    object: object_key(key)?,
+                    filter: filter.to_owned(),
+                    range: self.parse(from_json)?,
+                }
             }
             ("~mqi alias", _) => self.mqi_attributes(Noun::Alias)?,
             ("~mqi remote", _) => self.mqi_attributes(Noun::Remote)?,
