@@ -52,6 +52,41 @@ def test_a_join_that_leaves_the_file_forwards_only_its_backlog_and_is_not_overta
     assert receiver.drain() == [] and broker.api.must("GET", "config", "diff", query="?last_read=true")["items"] == []
 
 
+def test_a_kept_join_holds_no_later_events(make_broker):
+    broker = make_broker(JOIN)
+    broker.connect().sender("orders").send_all(range(5), durable=True)
+    eventually(lambda: broker.depth("orders"), 4)
+    broker.configure(JOIN.partition("[[join]]")[0])
+    client = broker.restart().connect()
+    client.sender("orders").send_all(range(5, 50), durable=True)
+    eventually(lambda: broker.depth("orders"), 4)
+    receiver = broker.restart().connect().receiver("billing")
+    assert [int(receiver.accept(1)[0]) for _ in range(5)] == list(range(5))
+    eventually(lambda: broker.api.call("GET", "joins", "old").status, 404)
+
+
+def test_a_lower_ttl_counts_the_events_that_only_a_join_keeps(make_broker):
+    broker = make_broker(JOIN.replace('retention = "interest"', "capacity = 1\nhonour_capacity = false") + "enabled = false\n")
+    broker.connect().sender("orders").send_all(range(5), durable=True)
+    broker.config.write_text(broker.config.read_text().replace("honour_capacity", 'ttl = "1ms"\nhonour_capacity'))
+    eventually(lambda: max(it["messages"] for it in reload(broker, "?dry_run=true&discard=true")["discards"]), 5)
+
+
+def test_taking_over_the_backlog_of_a_bridge_needs_the_permission_to_receive_it(make_broker):
+    def put(name, topics):
+        rules = [{"filter": topics, "direction": "out"}]
+        return broker.api.call("PUT", "bridges", name, body={"url": f"mqtt://127.0.0.1:{broker.mqtt_port}", "enabled": False, "topics": rules})
+
+    acl = '[[authority]]\nwho = "user:ops"\nallow = ["manage", "view"]\n[[authority]]\nwho = "user:ops"\ntopic = "news"\nallow = ["receive"]\n'
+    broker = secured(make_broker, user("ops", "ops") + acl)
+    assert put("b", "hr/#").status == 201
+    broker.connect(user="admin", password=PASSWORD).sender("topic://hr/pay").send("secret", durable=True)
+    broker.api.login = ("ops", PASSWORD)
+    assert put("own", "news/#").status == 201
+    body = {"topics": [{"filter": "news/#", "direction": "out"}]}
+    assert broker.api.call("PATCH", "bridges", "b", body=body).code == "NOT_AUTHORIZED"
+
+
 def test_a_changed_filter_of_a_bridge_keeps_a_deep_backlog_in_order(make_broker):
     near, far = make_broker(), make_broker(name="far")
     sender = near.connect().sender("topic://meters/7")

@@ -54,6 +54,19 @@ def test_a_crashing_consumer_uses_up_an_attempt_and_a_failing_follower_does_not(
     proves("AK-5", "AK-10")
 
 
+@pytest.mark.parametrize("members", ["plain"], indirect=True)
+def test_heartbeats_that_a_frozen_follower_holds_back_use_up_no_attempt(members, send):
+    leader, follower, _ = members
+    leader.queues("q", max_delivery_attempts=1)
+    leader.connect().sender("q").send("innocent", durable=True)
+    client = send(follower.stomp_port, b"CONNECT\naccept-version:1.2\nhost:h\nheart-beat:700,0\n\n\0SUBSCRIBE\nid:1\ndestination:/queue/q\nack:client\n\n\0")
+    assert any(b"MESSAGE" in line for line in client.makefile("rb"))
+    client.sendall(b"\n")
+    freeze(follower.process)
+    eventually(lambda: leader.show("queues", "q")["consumers"], 0)
+    assert leader.depths("queue:q", "queue:DLQ") == [1, 0]
+
+
 def test_a_cluster_announces_the_size_limit_of_its_file(members):
     members[0].queues("q")
     assert members[1].connect().sender("q").link.remote_max_message_size == 100 << 20

@@ -55,8 +55,8 @@ def test_slow_disks_elect_a_leader_and_raise_an_alarm(faulty):
     proves("MEM-19")
 
 
-@pytest.mark.parametrize("fault", ["sync_ms", "read_ms"])
-def test_a_leader_whose_disk_hangs_closes_its_clients_and_returns_later(faulty, fault):
+@pytest.mark.parametrize("fault", ["sync_ms", "read_ms", "read_errors"])
+def test_a_leader_whose_disk_hangs_or_fails_closes_its_clients_and_returns_later(faulty, fault):
     first, (leader, _) = faulty.leader(), faulty.followers()
     first.connect().sender("q").send("stored", durable=True)
     # A member that has followed has no message in memory.
@@ -69,7 +69,7 @@ def test_a_leader_whose_disk_hangs_closes_its_clients_and_returns_later(faulty, 
         client.wait(lambda: False, "the end of the connection")
     eventually(lambda: faulty.leader() is not leader)
     assert faulty.leader().connect().receiver("q").accept(1) == ["stored"]
-    assert not leader.ready()
+    assert fault == "read_errors" or not leader.ready()
     set_fault(leader, **{fault: 0})
     faulty.await_whole()
     proves("MEM-20")

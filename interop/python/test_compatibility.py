@@ -481,6 +481,28 @@ def a_lower_capacity_that_evicts_stored_messages(make):
     return broker.api.call("PATCH", "queues", "jobs", body={"capacity": 1, "honour_capacity": False}).status
 
 
+@probe("atomic-sync", before=404, after=200)
+def a_sync_that_may_not_delete_one_of_two_queues(make):
+    broker = make()
+    broker.queues("busy", "empty")
+    broker.connect().sender("busy").send("one")
+    assert broker.cli("config", "reload", "--sync").returncode == 1
+    return broker.api.call("GET", "queues", "empty").status
+
+
+@probe("confirm-join-backlog", before=[False, False], after=[True, True])
+def changes_that_drop_the_backlog_of_a_paused_join(make):
+    broker = make()
+    broker.channels("orders")
+    broker.queues("billing", "spare")
+    for name in ("billing", "spare"):
+        broker.api.must("PUT", "joins", name, body={"source": "orders", "destination": name, "enabled": False})
+    broker.connect().sender("orders").send("one")
+    standby = broker.api.call("PATCH", "joins", "spare", body={"role": "standby", "standby_for": "billing"})
+    deleted = broker.api.call("DELETE", "queues", "billing", query="?cascade=true")
+    return [answer.status != 200 and answer.code == "WOULD_DISCARD" for answer in (standby, deleted)]
+
+
 @probe("openwire-text-bytes", before=False, after=True)
 def standard_utf8_keeps_its_bytes(make):
     (port,) = free_ports(1)

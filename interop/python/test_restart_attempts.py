@@ -69,21 +69,18 @@ def test_a_link_carries_the_flag_and_no_attempt(make_broker, how):
 
 
 @pytest.mark.parametrize("durable", [True, False])
-def test_a_close_by_an_operator_flags_messages_and_uses_up_no_attempt(make_broker, durable):
+def test_a_close_by_an_operator_uses_up_an_attempt(make_broker, durable):
     def workers():
         return [it for it in broker.api.must("GET", "clients")["items"] if "worker" in it.values()]
 
-    broker, connect = with_dialect(make_broker, "A")
+    broker = make_broker()
     broker.queues("q", max_delivery_attempts=1)
     broker.connect().sender("q").send_all(range(2), durable=durable)
     with broker.connect("worker") as worker:
         worker.receiver("q").take(2)
         eventually(lambda: len(workers()), 1)
         broker.api.must("DELETE", "clients", workers()[0]["id"])
-    eventually(lambda: broker.show("queues", "q")["consumers"], 0)
-    assert broker.depth("DLQ", "queues") == 0
-    assert connect().receiver("q", credit=1).receive().delivery_count == 0
-    assert broker.connect().receiver("q", credit=1).receive().redelivered
+        eventually(lambda: broker.depths("queue:q", "queue:DLQ"), [0, 2])
 
 
 def test_the_end_of_a_login_uses_up_no_attempt(make_broker):

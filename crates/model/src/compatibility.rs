@@ -334,4 +334,12 @@ behaviours! {
         after: "Process settings accept either wildcard syntax, as policies do, and a misplaced wildcard is an error. Patterns that \
             matched nothing take effect, also in `delete_match`: run `postroad check` first.",
     }
+    AtomicSync("atomic-sync", V0_6, Scope::CommandLine) {
+        before: "If `config reload --sync` refuses to delete something, it applies the rest, but deletes no ACL entries.",
+        after: "If the check of `config reload --sync` refuses a step, nothing is changed.",
+    }
+    ConfirmJoinBacklog("confirm-join-backlog", V0_6, Scope::CommandLine) {
+        before: "A join loses its backlog when its destination is deleted with `--cascade`, or when it becomes a standby.",
+        after: "While a join has a backlog, deleting its destination needs `--discard`, and it can't become a standby.",
+    }
 }

@@ -189,6 +189,12 @@ impl Operator<'_> {
         self.need(Manage, &store(kind, name))
     }
 
+    /// The permission to decide where a backlog is sent.
+    pub(crate) fn forward(&self, holder: Holder) -> Checked {
+        let (kind, name) = holder.source(self.state);
+        self.need(Receive, &store(kind, name))
+    }
+
     /// The permission to delete a definition, by a command or by `--sync`.
     pub(crate) fn delete(&self, thing: &Thing) -> Checked {
         let name = thing.name.as_str();

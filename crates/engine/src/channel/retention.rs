@@ -159,20 +159,28 @@ impl State {
     /// `is_first`: the task has examined no other event, so a later turn would be too short as well.
     fn need_of(&self, key: StoreKey, id: EventId, is_first: bool) -> Need {
         let store = &self.stores[key];
-        if store.expect_channel().readers.join_needs.first().is_some_and(|(first, _)| *first <= id) {
-            return Need::FromHere;
+        if self.is_needed_by_joins(store, id) {
+            // A leftover needs only its backlog.
+            let mut behind =
+                store.expect_channel().readers.join_needs.iter().take_while(|(need, _)| *need <= id);
+            let takes_all = behind.any(|(_, it)| !self.is_past_backlog(*it, EventId::MAX));
+            return if takes_all { Need::FromHere } else { Need::Yes };
         }
         if !is_first && self.turn.have_looked_enough() {
             return Need::Postponed;
         }
         if self.fanout.log == Some(key) {
-            let is_behind = |it: &ReaderKey| self.readers[*it].lowest_need().is_some_and(|first| first <= id);
+            let is_behind = |it: &ReaderKey| {
+                self.readers[*it].lowest_need().is_some_and(|first| first <= id)
+                    && !self.is_past_backlog(*it, id)
+            };
             return if self.readers_of_topic(key, id).iter().any(is_behind) { Need::Yes } else { Need::No };
         }
         if store.log.get(id).is_some_and(|entry| self.is_left_to_expiry(store, entry)) {
             return Need::Yes;
         }
-        let mut needs = self.readers_behind(key, id).map(|reader| match self.need_of_reader(reader, id) {
+        let behind = self.readers_behind(key, id).filter(|it| !self.is_past_backlog(*it, id));
+        let mut needs = behind.map(|reader| match self.need_of_reader(reader, id) {
             Need::No if self.turn.have_looked_enough() && is_first => Need::Yes,
             Need::No if self.turn.have_looked_enough() => Need::Postponed,
             need => need,

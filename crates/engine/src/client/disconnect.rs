@@ -21,7 +21,7 @@ impl Broker {
         self.clients.conns.get(&conn).map_or(DisconnectCause::Client, |conn| conn.disconnect_cause)
     }
 
-    /// Closes a connection by the broker's or an operator's decision.
+    /// Closes a connection by the broker's decision.
     pub(crate) fn hang_up(&mut self, conn: ConnId, refusal: Refusal) {
         self.set_disconnect_cause(conn, DisconnectCause::Broker);
         self.storage.work.emit(Step(0), Effect::HangUp { conn, refusal });

@@ -35,7 +35,6 @@ const RETRY_MS: (u64, u64) = (100, 30_000);
 const MAX_BATCH: u32 = 1_000;
 
 /// The filter of a join that has left the configuration file. It passes no later event, and its backlog keeps the earlier filter (FIL-4).
-/// Earlier releases therefore treat such a join alike.
 pub(crate) const LEFTOVER_FILTER: &str = "'removed from the configuration file' = ''";
 
 /// Why a join does not forward.
@@ -672,15 +671,14 @@ impl State {
     fn cursor_of(&self, join: &Join) -> u64 {
         join.cursor.max(self.primary_of(join).map_or(0, |primary| primary.cursor))
     }
-}
 
-impl Store {
     /// Whether a join has still to look at an event.
-    pub(crate) fn is_needed_by_joins(&self, id: EventId) -> bool {
-        let Some(channel) = self.channel() else { return false };
+    pub(crate) fn is_needed_by_joins(&self, store: &Store, id: EventId) -> bool {
+        let Some(channel) = store.channel() else { return false };
         if id > channel.offered {
-            return !self.joins_out.is_empty();
+            return !store.joins_out.is_empty();
         }
-        channel.readers.join_needs.first().is_some_and(|&(need, _)| need <= id)
+        let mut behind = channel.readers.join_needs.iter().take_while(|(need, _)| *need <= id);
+        behind.any(|(_, reader)| !self.is_past_backlog(*reader, id))
     }
 }

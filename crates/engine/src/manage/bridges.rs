@@ -10,7 +10,7 @@ use crate::engine::Engine;
 use crate::manage::{configure, definitions, leftovers};
 use crate::state::State;
 use crate::store::Store;
-use crate::topic::{echo, retained, settings};
+use crate::topic::{echo, missed, retained, settings};
 use crate::view::DESTINATION_BROKER;
 use postroad_model::address::{Address, Kind};
 use postroad_model::definition::{
@@ -33,7 +33,7 @@ fn client_id(name: &str) -> String {
 pub(super) fn define(
     broker: &mut Broker,
     name: &str,
-    settings: BridgeSettings,
+    settings: &BridgeSettings,
     made_by: MadeBy,
 ) -> Result<bool, Refusal> {
     settings
@@ -41,25 +41,33 @@ pub(super) fn define(
         .iter()
         .try_for_each(|rule| broker.storage.state.storable_selector(rule.selector.as_deref()).map(drop))?;
     let before = configure::plain::<BridgeSettings>(&broker.storage.state, name).cloned();
-    let (outlets, is_same) = (settings.outlets(), before.as_ref() == Some(&settings));
+    let (outlets, is_same) = (settings.outlets(), before.as_ref() == Some(settings));
     if settings.needs_level_3() && !broker.storage.state.require_level(3) {
         let text = "a member of this cluster does not support the settings rate, alpn, virtual_host and server_name: upgrade all members first";
         return Err(Refusal::new(Code::NotSupported, name, text));
     }
-    crate::link::leaf::check_bridge(&broker.storage.state, name, &settings)?;
+    crate::link::leaf::check_bridge(&broker.storage.state, name, settings)?;
     let keys = settings.position_keys();
     let inherited = before.as_ref().map(|before| settings.inherited_positions(before)).unwrap_or_default();
     let created = definitions::define(&mut broker.storage, name, settings.clone().wrap(), made_by)?;
+    let mut heirs = Vec::new();
     if let Some(before) = before.filter(|_| !is_same) {
+        let heir = |it| subscription(&broker.storage.state, name, &it).zip(successor(&it, &before, settings));
+        heirs.extend(before.outlets().into_iter().filter_map(heir));
         hang_up(broker, name);
         unsubscribe(broker, name, before.outlets().iter().filter(|outlet| !outlets.contains(outlet)));
-        hand_over(broker, name, &before, &settings);
+        hand_over(broker, name, &before, settings);
     }
     for (key, earlier_keys) in inherited {
         bridge_positions::inherit(&mut broker.storage, name, key, &earlier_keys);
     }
     bridge_positions::retain(&mut broker.storage, name, &keys);
     subscribe(broker, name, &outlets);
+    for (earlier, outlet) in heirs {
+        if let Some(heir) = subscription(&broker.storage.state, name, &outlet) {
+            missed::inherit(&mut broker.storage, earlier, heir);
+        }
+    }
     Ok(created)
 }
 
@@ -157,6 +165,15 @@ pub(super) fn dropped(state: &State, name: &str, after: Option<&BridgeSettings>)
 pub(super) fn replaced(state: &State, name: &str, after: &BridgeSettings) -> Vec<ObjectKey> {
     let kept = after.outlets();
     subscriptions_of(state, name, |outlet, _| !kept.contains(outlet))
+}
+
+/// The subscriptions whose backlog new settings may forward, although none of their rules has selected it.
+pub(super) fn inherited(state: &State, name: &str, after: &BridgeSettings) -> Vec<ObjectKey> {
+    let mut found = replaced(state, name, after);
+    for outlet in after.outlets() {
+        found.extend(leftovers::before(state, Noun::Bridge, name, &outlet.subscription));
+    }
+    found
 }
 
 fn subscriptions_of(

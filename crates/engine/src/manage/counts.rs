@@ -5,6 +5,7 @@ use crate::broker::Broker;
 use crate::client::Conn;
 use crate::client::consumer::{Consumer, Source};
 use crate::command::ConnId;
+use crate::effect::{Effect, Step};
 use crate::manage;
 use crate::state::State;
 use crate::store::{Kind, Store};
@@ -192,6 +193,7 @@ pub(super) fn close_client(broker: &mut Broker, number: u64, by: &str) -> Result
     };
     let text = format!("{by} closed this connection");
     let refusal = Refusal::new(Code::ClosedByOperator, client, text);
-    broker.hang_up(conn, refusal);
+    // Operators close consumers that hang on a message, so this counts as a failed attempt.
+    broker.storage.work.emit(Step(0), Effect::HangUp { conn, refusal });
     Ok(Response::Done)
 }

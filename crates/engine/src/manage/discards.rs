@@ -43,10 +43,14 @@ pub(super) fn count(state: &State, proposal: &Proposal, from: StoreKey) -> Resul
         rules: Rules { policies: index.as_ref().unwrap_or_else(|| state.policy_index()), defaults },
     };
     let mut stores = state.stores.awake_from(from);
-    let page = stores.by_ref().take(PAGE).filter(|store| !store.log.is_empty());
+    let page = stores.by_ref().take(PAGE).filter(|store| has_messages(store));
     let written = |store: &Store| file?.definitions.get(&(stores::noun_of(store), store.name.to_string()));
     let items = page.filter_map(|store| of_store(resolver, written(store), store)).collect();
     Ok(Response::Discards { items, next: stores.next().map(|store| store.key) })
+}
+
+fn has_messages(store: &Store) -> bool {
+    !store.log.is_empty() || !store.spool.is_empty()
 }
 
 fn of_one_store(state: &State, name: &str, settings: &SettingsView) -> Response {
@@ -67,7 +71,7 @@ pub(super) fn of_definition(state: &State, written: &Written) -> Option<Discard>
         Noun::Channel => &state.channels,
         _ => return None,
     };
-    let store = state.stores.if_awake(*names.get(written.name.as_str())?).filter(|it| !it.log.is_empty())?;
+    let store = state.stores.if_awake(*names.get(written.name.as_str())?).filter(|it| has_messages(it))?;
     of_store(state.resolver(), Some(written), store)
 }
 
@@ -115,9 +119,12 @@ pub(super) fn discarded(state: &State, store: &Store, new: &StoreDefinition) -> 
         }
         _ => 0,
     };
+    // Events that are kept only for joins expire too.
+    let spooled =
+        store.spool.values().take_while(|it| is_shorter && store.corrected(it.event()).arrived < oldest_kept);
     // All three take the oldest messages.
-    let messages = expired.max(evicted).max(unneeded).min(stored);
-    let expire_later = if is_shorter { stored - messages } else { 0 };
+    let messages = expired.max(evicted).max(unneeded).min(stored) + spooled.count() as u64;
+    let expire_later = if is_shorter { stored + store.spool.len() as u64 - messages } else { 0 };
     (messages + expire_later > 0).then(|| Discard {
         kind: if store.is_queue() { StoreKind::Queue } else { StoreKind::Channel },
         name: store.name.to_string(),

@@ -88,6 +88,7 @@ pub(super) fn backlog_of(state: &State, key: ObjectKey) -> u64 {
         reader.lowest_need().unwrap_or_else(|| reader.next_unread(offered))
     };
     let is_owed = |entry: &Entry| match entry.event().id {
+        id if state.is_past_backlog(object.reader, id) => false,
         id if id > offered => id >= object.low && state.reader_wants(object.reader, entry.event()),
         id => state.is_pending_for(object.reader, id),
     };

@@ -14,6 +14,7 @@ use crate::store::Store;
 use crate::store::event_log::Entry;
 use postroad_api::JoinState;
 use postroad_model::address::Address;
+use postroad_model::compatibility::Behaviour;
 use postroad_model::definition::Noun;
 use postroad_model::fields::Settings;
 use postroad_model::id::{JoinKey, StoreKey};
@@ -152,10 +153,23 @@ pub(super) fn alter_join(
     }
     settings.start = held.start;
     check_role(&storage.state, name, join.source, &settings)?;
+    if settings.role == JoinRole::Standby && held.role != JoinRole::Standby {
+        check_no_backlog(&storage.state, key, "delete the join")?;
+    }
     let filter = storage.state.storable_selector(settings.filter.as_deref())?;
     settings.filter = filter.map(|filter| filter.source().to_owned());
     record_altered(storage, key, settings);
     join_response(&storage.state, key, false)
+}
+
+/// Refuses a change that would drop a join's backlog as a side effect. `remedy` says how to give the backlog up.
+pub(super) fn check_no_backlog(state: &State, key: JoinKey, remedy: &str) -> Result<(), Refusal> {
+    let (name, backlog) = (&state.joins[&key].name, join_backlog(state, key));
+    if backlog == 0 || !state.compatibility.has(Behaviour::ConfirmJoinBacklog) {
+        return Ok(());
+    }
+    let text = format!("join '{name}' has yet to forward {backlog} events: wait until it has, or {remedy}");
+    Err(Refusal::new(Code::WouldDiscard, name, text))
 }
 
 /// Records new settings of a join, and before a new filter how far the old one was used (FIL-4).

@@ -43,7 +43,7 @@ pub(super) fn answer(
         }
         PlanRequest::Apply(step, on_loss) => Planned::Effect(Box::new(apply(engine, step, on_loss)?)),
         PlanRequest::Bridge(name, settings, on_loss) => {
-            return change_bridge(engine, name, settings, on_loss, by);
+            return change_bridge(engine, &name, settings, on_loss, by);
         }
         PlanRequest::Leftovers => Planned::Leftovers(leftovers::views(engine.state())),
         PlanRequest::RemovedUsers => Planned::RemovedUsers(engine.state().removed_users()),
@@ -261,10 +261,10 @@ fn delete(engine: &mut Engine, thing: Thing) -> Result<(), Refusal> {
     let broker = &mut engine.broker;
     match (thing.noun, &holdings::of(&broker.storage.state, &thing)[..]) {
         (Noun::Queue, _) => {
-            drop(stores::delete_store(broker, StoreKind::Queue, &thing.name, false, false, true)?)
+            drop(stores::delete_store(broker, StoreKind::Queue, &thing.name, false, false, true)?);
         }
         (Noun::Channel, _) => {
-            drop(stores::delete_store(broker, StoreKind::Channel, &thing.name, false, false, true)?)
+            drop(stores::delete_store(broker, StoreKind::Channel, &thing.name, false, false, true)?);
         }
         (Noun::Join, [Holder::Join(key)]) => broker.end_join(*key),
         (Noun::NamedObject, [Holder::Subscription(key)]) => broker.delete_object_now(*key),
@@ -284,31 +284,36 @@ fn discard(broker: &mut Broker, holders: Vec<Holder>) {
 
 fn change_bridge(
     engine: &mut Engine,
-    name: String,
+    name: &str,
     settings: Option<Box<BridgeSettings>>,
     on_loss: OnLoss,
     by: Option<&str>,
 ) -> Result<Response, Refusal> {
     // A command that names the bridge also gives up the backlog of a changed filter.
     let dropped = match settings.as_deref() {
-        Some(settings) if on_loss == OnLoss::Discard => bridges::replaced(engine.state(), &name, settings),
-        settings => bridges::dropped(engine.state(), &name, settings),
+        Some(settings) if on_loss == OnLoss::Discard => bridges::replaced(engine.state(), name, settings),
+        settings => bridges::dropped(engine.state(), name, settings),
     };
-    let holders: Vec<_> = dropped.into_iter().map(Holder::Subscription).collect();
     let checker = Checker { broker: &engine.broker, by, on_loss, removed: &Removed::new() };
+    for key in settings.iter().flat_map(|it| bridges::inherited(engine.state(), name, it)) {
+        if !dropped.contains(&key) && holdings::backlog_of(engine.state(), key) > 0 {
+            checker.authorize(|operator| operator.forward(Holder::Subscription(key)))?;
+        }
+    }
+    let holders: Vec<_> = dropped.into_iter().map(Holder::Subscription).collect();
     // Scripts know this refusal of a command as `ILLEGAL_STATE`.
     let verdict =
-        checker.check_loss(&Thing { noun: Noun::Bridge, name: name.clone() }, &holders).map_err(|it| {
+        checker.check_loss(&Thing { noun: Noun::Bridge, name: name.to_owned() }, &holders).map_err(|it| {
             if it.code == Code::WouldDiscard { Refusal { code: Code::IllegalState, ..it } } else { it }
         })?;
     let response = match settings {
-        Some(settings) => definitions::put_definition(engine, &name, settings.wrap())?,
-        None => definitions::delete_definition(engine, Noun::Bridge, name.clone())?,
+        Some(settings) => definitions::put_definition(engine, name, settings.wrap())?,
+        None => definitions::delete_definition(engine, Noun::Bridge, name.to_owned())?,
     };
     discard(&mut engine.broker, verdict.discarded);
     match response {
         Response::Definition(view) => {
-            definitions::definition_response(engine.state(), Noun::Bridge, &name, view.created)
+            definitions::definition_response(engine.state(), Noun::Bridge, name, view.created)
         }
         deleted => Ok(deleted),
     }

@@ -248,6 +248,9 @@ pub(super) fn delete_store(
     }
     if !discard {
         check_forwarded(&broker.storage.state, &name, &joins)?;
+        for &join in &joins {
+            manage::joins::check_no_backlog(&broker.storage.state, join, "confirm with --discard")?;
+        }
     }
     super::deleted::delete(broker, key, joins);
     Ok(Response::Deleted { name })
@@ -361,8 +364,8 @@ pub(super) fn held_by(state: &State, store: &Store) -> u64 {
     let shared = readers
         .filter_map(|reader| state.readers[*reader].backlog)
         .map(|queue| state.stores[queue].log.len());
-    let for_joins = (store.spool.len() + store.arrivals.len()) as u64;
-    shared.fold(store.log.len().max(for_joins), u64::max) + store.schedule.len()
+    let own = store.log.len() + store.spool.len() as u64;
+    shared.fold(own.max(store.arrivals.len() as u64), u64::max) + store.schedule.len()
 }
 
 /// Refuses to delete a store with messages, unless the operator says so.

@@ -35,7 +35,7 @@ pub(super) fn define(
     made_by: MadeBy,
 ) -> Result<bool, Refusal> {
     match definition {
-        Definition::Bridge(settings) => super::bridges::define(broker, name, *settings, made_by),
+        Definition::Bridge(settings) => super::bridges::define(broker, name, &settings, made_by),
         Definition::Policy(policy) => {
             super::policies::check_policy(&broker.storage.state, name, &policy)?;
             definitions::define(&mut broker.storage, name, Definition::Policy(policy), made_by)

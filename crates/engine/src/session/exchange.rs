@@ -29,6 +29,7 @@ impl SessionManager<'_> {
         if has_many && let Err(refusal) = self.state().check_room_in_session() {
             // The client comes back, releases what is open, and sends this again. Nothing may overtake it.
             self.broker.close_producer_quietly(producer);
+            self.broker.set_disconnect_cause(conn, crate::command::DisconnectCause::Broker);
             let work = &mut self.broker.storage.work;
             return work.emit(work.latest_step(), Effect::HangUp { conn, refusal });
         }

@@ -9,8 +9,8 @@ use crate::topic::mq;
 use postroad_model::definition::Noun;
 use postroad_model::id::{BrokerId, EventId, ObjectKey};
 use postroad_record::{
-    ClockSteps, Delegation, Fact, FactKey, FileSettings, Leftover, Place, RawFact, RedeliveryDelay, ResendBatch, StoredCompatibility,
-    SubscriptionGeneration, UserIdentity,
+    ClockSteps, Delegation, Fact, FactKey, FileSettings, Leftover, Place, RawFact, RedeliveryDelay,
+    ResendBatch, StoredCompatibility, SubscriptionGeneration, UserIdentity,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -151,7 +151,7 @@ impl Facts {
         }
         for (&(place, event), &delay) in delays {
             visit(Fact::Delayed { place, event, delay: Some(delay) });
-}
+        }
         for (principal, identity) in identities {
             visit(Fact::UserIdentity { principal: principal.clone(), identity: Some(identity.clone()) });
         }

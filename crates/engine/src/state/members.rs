@@ -57,7 +57,7 @@ impl Storage {
         let is_early = (trusted || configured) && state.now.mono < FIRST_CLAIM_MS;
         if state.is_lost_member() || (is_early && state.is_first_start) {
             state.claimed_until = u64::MAX;
-        } else if trusted || (is_early && state.bodies.len() == 0) || state.claimed_until > 0 {
+        } else if trusted || (is_early && state.bodies.is_empty()) || state.claimed_until > 0 {
             state.claimed_until = state.now.mono + CLAIM_MS;
         }
     }

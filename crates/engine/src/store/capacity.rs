@@ -139,7 +139,7 @@ impl Broker {
         let mut records: [((bool, bool), Vec<IdRange>); 4] = kinds.map(|kind| (kind, Vec::new()));
         for &id in ids {
             let Some(entry) = store.log.get(id) else { continue };
-            let kind = (entry.on_disk(), may_keep && store.is_needed_by_joins(id));
+            let kind = (entry.on_disk(), may_keep && self.storage.state.is_needed_by_joins(store, id));
             let ids = records.iter_mut().find(|(of, _)| *of == kind);
             push_id(&mut ids.expect("every kind is there").1, id);
         }

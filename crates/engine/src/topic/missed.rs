@@ -96,6 +96,18 @@ fn enrol(storage: &mut Storage, queue: StoreKey, topic: Option<&str>) {
     }
 }
 
+/// The successor of an altered subscription has missed only what that had yet to get.
+pub(crate) fn inherit(storage: &mut Storage, earlier: ObjectKey, object: ObjectKey) {
+    let state = &storage.state;
+    let own =
+        state.facts.missed.range((earlier, String::new())..).next().filter(|((of, _), _)| *of == earlier);
+    let filter = state.objects.get(&object).and_then(|it| filters_of(state, it).pop());
+    if let Some(((_, range), filter)) = own.zip(filter) {
+        let fact = Fact::Missed { object, filter: filter.clone(), range: Some(range.clone()) };
+        storage.record_fact(fact);
+    }
+}
+
 /// Gives some missed publications to one subscription, and returns whether there is more to do.
 pub(crate) fn serve(broker: &mut Broker, is_tick: bool) -> bool {
     let state = &broker.storage.state;

@@ -146,7 +146,11 @@ pub(crate) fn follow_subscription(
     if let Some(before) = before.filter(|_| has_new_filter) {
         leftovers::keep(broker, before, Noun::Subscription, name);
     }
-    if let Some(key) = deliver::replace_filling(broker, name, wanted, made_by).filter(|_| !has_retained) {
+    let Some(key) = deliver::replace_filling(broker, name, wanted, made_by) else { return };
+    if let Some(before) = before {
+        crate::topic::missed::inherit(&mut broker.storage, before, key);
+    }
+    if !has_retained {
         deliver::deliver_retained(broker, key);
     }
 }

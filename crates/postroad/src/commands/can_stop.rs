@@ -5,6 +5,7 @@ use super::failure::{Failure, Outcome};
 use super::print;
 use postroad_api::{MemberView, SiteView};
 use postroad_model::url::UrlParts;
+use serde_json::{Value, json};
 use std::time::{Duration, Instant};
 
 /// The answer must hold for this long. The leader counts a member that has just stopped as reachable for one second.
@@ -24,7 +25,8 @@ pub(super) fn run(api: &Api, name: &str, wait: Duration) -> Outcome {
         };
         match verdict {
             Ok(member) if asked >= *safe_since.get_or_insert(asked) + STEADY => {
-                return print::line(&format!("member {member} can be stopped"));
+                let answer = json!({ "member": member, "can_stop": true });
+                return api.tell(&answer, |_: Value| format!("member {member} can be stopped"));
             }
             Ok(_) => {}
             Err(failure) if began.elapsed() >= wait => return Err(failure),
@@ -45,7 +47,8 @@ fn find<'m>(members: &'m [MemberView], name: &str) -> Outcome<&'m MemberView> {
     let mut named = members.iter().filter(|member| {
         let address = UrlParts::of(&member.address).address;
         let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
-        [member.member.to_string().as_str(), &member.address, address, host].contains(&name)
+        [member.member.to_string().as_str(), &member.address, address, host]
+            .contains(&name.trim_end_matches('/'))
     });
     match (named.next(), named.next()) {
         (Some(member), None) => Ok(member),

@@ -50,7 +50,7 @@ enum Verb {
     Reload {
         #[command(flatten)]
         caution: Caution,
-        /// Make the broker equal to the file: undo run-time changes, and delete the definitions that the file lacks. Those with messages also need --discard. If a step is refused, nothing is changed
+        /// Make the broker equal to the file: undo run-time changes, and delete the definitions that the file lacks. Those with messages also need --discard
         #[arg(long)]
         sync: bool,
     },

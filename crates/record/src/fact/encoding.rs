@@ -75,7 +75,7 @@ impl RawFact {
             ("~delayed", name) => {
                 let (place, event) = placed_event(name).ok_or(Unreadable)?;
                 Fact::Delayed { place, event, delay: self.parse(from_json)? }
-}
+            }
             ("~user", _) => Fact::UserIdentity { principal: name, identity: self.parse(from_json)? },
             ("~leftover", key) => {
                 Fact::Leftover { object: object_key(key)?, leftover: self.parse(from_json)? }
@@ -166,9 +166,15 @@ impl From<Fact> for RawFact {
                 };
                 Self::new("~delayed", name, delay.as_ref().map(to_json))
             }
-            Fact::UserIdentity { principal, identity } => Self::new("~user", principal, identity.as_ref().map(to_json)),
-            Fact::Leftover { object, leftover } => Self::new("~leftover", object.0.to_string(), leftover.as_ref().map(to_json)),
-            Fact::Missed { object, filter, range } => Self::new("~missed", format!("{} {filter}", object.0), range.as_ref().map(to_json)),
+            Fact::UserIdentity { principal, identity } => {
+                Self::new("~user", principal, identity.as_ref().map(to_json))
+            }
+            Fact::Leftover { object, leftover } => {
+                Self::new("~leftover", object.0.to_string(), leftover.as_ref().map(to_json))
+            }
+            Fact::Missed { object, filter, range } => {
+                Self::new("~missed", format!("{} {filter}", object.0), range.as_ref().map(to_json))
+            }
             Fact::Unknown(raw) => raw,
         }
     }

@@ -102,7 +102,7 @@ pub enum Fact {
         event: EventId,
         /// The delay.
         delay: Option<RedeliveryDelay>,
-},
+    },
     /// The identity of a user of the configuration file (USR-6).
     UserIdentity {
         /// The user's name. For a removed user, the principal that owns its sessions and subscriptions.

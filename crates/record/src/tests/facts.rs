@@ -88,8 +88,19 @@ fn samples() -> Vec<Fact> {
         mqi(Noun::Topic, "SPORT", "sport"),
         delayed(Place::Store(StoreKey(3))),
         delayed(Place::Object(ObjectKey(4))),
-        Fact::UserIdentity { principal: "app".into(), identity: Some(crate::UserIdentity { verifier: "v".into(), disowned: [].into() }) },
-        Fact::Leftover { object, leftover: Some(crate::Leftover { noun: Noun::Bridge, name: "b".into(), successor: "s".into(), last: 9 }) },
+        Fact::UserIdentity {
+            principal: "app".into(),
+            identity: Some(crate::UserIdentity { verifier: "v".into(), disowned: [].into() }),
+        },
+        Fact::Leftover {
+            object,
+            leftover: Some(crate::Leftover {
+                noun: Noun::Bridge,
+                name: "b".into(),
+                successor: "s".into(),
+                last: 9,
+            }),
+        },
         Fact::Missed { object, filter: "news/#".into(), range: Some(1..4) },
     ]
 }

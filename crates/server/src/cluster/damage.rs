@@ -22,7 +22,7 @@ pub(crate) const MESSAGES: &str = "/cluster/messages";
 /// Messages of one request.
 const AT_ONCE: usize = 256;
 /// Bytes of an answer at most. The callers ask for far less at a time.
-const LONGEST: usize = 1 << 30;
+const LONGEST: usize = super::transport::LONGEST as usize;
 /// How long a member may take for its answer.
 const PATIENCE: Duration = Duration::from_secs(10);
 /// The time between two attempts.

@@ -13,6 +13,8 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, copy, sink, 
 
 /// How long both sides have to close once nothing more can be sent to the client.
 const CLOSING: Duration = Duration::from_secs(5);
+/// How long a client that has closed its side has to read the rest.
+const DRAINING: Duration = Duration::from_secs(60);
 
 /// Copies until both sides have closed. Dropping the future resets the leader's connection.
 pub(super) async fn pipe(client: impl AsyncRead + AsyncWrite, leader: Upgraded) -> io::Result<()> {
@@ -30,7 +32,7 @@ pub(super) async fn pipe(client: impl AsyncRead + AsyncWrite, leader: Upgraded) 
     {
         let mut downstream = pin!(forward(&mut from_leader, to_client));
         tokio::select! {
-            () = &mut upstream => downstream.await,
+            () = &mut upstream => tokio::time::timeout(DRAINING, downstream).await?,
             () = &mut downstream => {}
         }
     }

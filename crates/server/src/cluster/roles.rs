@@ -149,7 +149,7 @@ impl Node<'_> {
             while !done.is_closed() {
                 match Storage::read(&folder, setup.clone()) {
                     Err(StorageError::Journal { source: Error::Locked { .. }, .. }) => {
-                        std::thread::sleep(REST.0)
+                        std::thread::sleep(REST.0);
                     }
                     Err(StorageError::Damaged {
                         source: error @ Error::Io { operation: Operation::Read, .. },

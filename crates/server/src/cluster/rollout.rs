@@ -28,6 +28,8 @@ const INTERVAL: Duration = Duration::from_millis(200);
 
 /// How long the member that completes a rollout is not ready at most.
 const APPLY_WITHIN: Duration = Duration::from_secs(10);
+/// Members before 0.6 digest no larger `max_message_size`. A larger one is a part of its own, which they do not compare.
+const DIGESTED_SIZE: u64 = 16 << 20;
 
 /// A digest of each part of a file that the members share, by the part's name. Empty for a member without a file.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -52,7 +54,10 @@ impl Fingerprint {
 
         let written = config.definitions.iter().map(|defined| &defined.written);
         let definitions: BTreeMap<_, _> = written.map(|it| (it.noun.named(&it.name), &it.settings)).collect();
-        let broker = super::common::shared(config, "");
+        let mut broker = super::common::shared(config, "");
+        let size = broker.max_message_size;
+        broker.max_message_size = size.min(DIGESTED_SIZE);
+        let larger = (size > DIGESTED_SIZE).then(|| ("max_message_size", size.to_string()));
         let cluster = json!([config.cluster.replication, config.cluster.on_standby_loss]);
         let settings = json!([broker, config.broker.defaults, config.dead_letters, cluster]);
         let digest = |text: String| STANDARD.encode(digest::digest(&digest::SHA256, text.as_bytes()));
@@ -64,7 +69,7 @@ impl Fingerprint {
             ("settings", digest(settings.to_string())),
             ("users or secrets", if has_secrets { slow_digest(&logins, salt) } else { String::new() }),
         ];
-        Ok(Self(parts.map(|(part, digest)| (part.to_owned(), digest)).into()))
+        Ok(Self(parts.into_iter().chain(larger).map(|(part, digest)| (part.to_owned(), digest)).collect()))
     }
 
     /// Whether this file applies without a reload. One without any of the applied definitions or users does not: a member that joined

@@ -35,8 +35,8 @@ pub(crate) const TWIN: &str = "another process answers as member";
 const WAITING: usize = 1_024;
 /// Packets in one write at most.
 const TOGETHER: usize = 64;
-/// Bytes of a packet at most.
-const LONGEST: u32 = 1 << 30;
+/// Bytes of a packet at most: twice the largest `max_message_size`, because an entry holds more than the body.
+pub(super) const LONGEST: u32 = 1 << 31;
 /// How long a member that can't be reached is left alone.
 const REST: Duration = Duration::from_millis(100);
 /// Different reasons that are logged while a member can not be reached.
@@ -86,6 +86,8 @@ struct Known {
     generation: u64,
     /// The members that were called, and have not said that this one was replaced.
     tried: BTreeSet<MemberId>,
+    /// When each member last sent something, to within [`WORD`].
+    heard: BTreeMap<MemberId, Instant>,
 }
 
 impl Own {
@@ -198,6 +200,11 @@ impl Transport {
                 reached = Instant::now();
             }
         }
+    }
+
+    /// Whether a member's next packet is overdue. That shows sooner than a lost connection.
+    pub(crate) fn is_silent(&self, member: MemberId) -> bool {
+        self.own.known().heard.get(&member).is_some_and(|heard| heard.elapsed() > IDLE)
     }
 
     /// Whether this member has a connection to one, or is that one.
@@ -386,9 +393,9 @@ impl Switch {
                 }
                 Order::Came(from, address, process, connection) => {
                     let (owner, own) = (Rc::clone(&self.owner), Arc::clone(&self.own));
-                    let is_twin = move || own.known().processes.is_twin(from, process);
                     let reading = crate::tasks::spawn_local(async move {
-                        if let Err(error) = receive(from, *connection, &owner, is_twin).await {
+                        let is_twin = || own.known().processes.is_twin(from, process);
+                        if let Err(error) = receive(from, *connection, &owner, &own, is_twin).await {
                             tracing::debug!(from, %error, "lost the connection to a member");
                         }
                     });
@@ -553,6 +560,7 @@ async fn receive(
     from: MemberId,
     connection: Upgraded,
     owner: &Owner,
+    own: &Own,
     is_twin: impl Fn() -> bool,
 ) -> std::io::Result<()> {
     let stream = connection.socket.attach()?;
@@ -577,6 +585,7 @@ async fn receive(
                     ));
                 }
                 told = Instant::now();
+                own.known().heard.insert(from, told);
                 if began.elapsed() >= WORD {
                     pass_on(FromMember::Receiving(from));
                 }

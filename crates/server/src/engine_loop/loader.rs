@@ -15,6 +15,8 @@ use std::time::{Duration, Instant};
 pub(crate) const RETRY: Duration = Duration::from_millis(100);
 /// The time after which a member asks the others for messages that it fails to read.
 const ASK_OTHERS_AFTER: Duration = Duration::from_secs(1);
+/// The same if the whole disk fails. By then the leader has handed over, if another member can lead.
+const HANDED_OVER_AFTER: Duration = Duration::from_secs(10);
 /// The time for which a read must fail, while other parts of the disk can be read, before its message counts as damaged.
 const GIVE_UP_AFTER: Duration = Duration::from_secs(60);
 
@@ -98,12 +100,21 @@ impl<'r> PatientReader<'r> {
     pub(crate) fn read(&mut self, wanted: &[Wanted], is_cancelled: impl Fn() -> bool) -> Option<Vec<Loaded>> {
         let began = Instant::now();
         let (mut readable_since, mut is_logged) = (began, false);
+        // Failed attempts count as one read that hangs.
+        let mut failing = None;
         while !is_cancelled() {
             let (mut loaded, may_pass) = try_read_messages(self.reader, wanted);
             let Some(reason) = loaded.iter().find_map(|read| read.bytes.clone().err()) else {
                 return Some(loaded);
             };
-            self.has_asked_others |= began.elapsed() >= ASK_OTHERS_AFTER;
+            if may_pass && !self.reader.is_disk_readable() {
+                readable_since = Instant::now();
+                failing.get_or_insert_with(|| self.reader.start_read());
+            } else {
+                failing = None;
+            }
+            let patience = if failing.is_some() { HANDED_OVER_AFTER } else { ASK_OTHERS_AFTER };
+            self.has_asked_others |= began.elapsed() >= patience;
             if let Some(gate) = self.gate.filter(|_| !may_pass || self.has_asked_others) {
                 loaded = crate::cluster::repair(gate, wanted.to_vec(), loaded, &is_cancelled)?;
             }
@@ -112,9 +123,6 @@ impl<'r> PatientReader<'r> {
                 || readable_since.elapsed() >= GIVE_UP_AFTER
             {
                 return Some(loaded);
-            }
-            if !self.reader.is_disk_readable() {
-                readable_since = Instant::now();
             }
             if !std::mem::replace(&mut is_logged, true) {
                 tracing::error!(reason, "failed to read stored messages: retrying");

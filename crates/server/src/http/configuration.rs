@@ -10,6 +10,7 @@ use crate::startup::{drift, sync};
 use axum::{Extension, Json};
 use postroad_api::{Change, ConfigDiff, Difference, Discard, Refused, Reload, Written, ask};
 use postroad_config::Config;
+use postroad_model::compatibility::Behaviour;
 use postroad_model::definition::{Noun, Right};
 use postroad_model::refusal::Code;
 use schemars::JsonSchema;
@@ -110,22 +111,32 @@ pub(super) async fn reload(
     Ok((Extension(steps), Json(outcome)))
 }
 
+/// Refusals of a new definition that the deletion of another one can resolve.
+const CLASHES: [Code; 3] = [Code::NameTaken, Code::TopicStringInUse, Code::StreamCollision];
+
 /// Plans a reload, and applies it unless it is a dry run or the plan is refused.
 async fn run_plan(app: &App, flags: ReloadFlags, is_dry: bool) -> ApiResult<Reload> {
-    let drift::Drift { plan, removals, fixed, .. } = plan(app, flags).await?;
+    let drift::Drift { mut plan, mut removals, fixed, .. } = plan(app, flags).await?;
+    let is_atomic = flags.sync && app.info.compatibility.has(Behaviour::AtomicSync);
     let is_fatal = |it: &Refused| {
         let is_fixed = it.code == Code::BadValue.as_str() && fixed.contains(&it.thing);
-        it.code == Code::NotAuthorized.as_str() || (flags.sync && !is_fixed)
+        it.code == Code::NotAuthorized.as_str() || (is_atomic && !is_fixed)
     };
     if plan.refused.iter().any(is_fatal) {
+        for Refused { code, message, .. } in &plan.refused {
+            tracing::warn!(code, error = message, is_dry, "a step of a reload is refused");
+        }
         return Ok(Reload { refused: plan.refused, ..Reload::default() });
     }
+    let left_out = if flags.sync { sync::leave_out_refused(&mut removals, &mut plan) } else { Vec::new() };
     if is_dry {
         return Ok(plan);
     }
     let mut outcome = app.admin.reload(flags).await?;
     // A new definition may need the name or the topic of one that is yet to be deleted.
-    let is_in_the_way = |it: &Refused| plan.created.contains(&it.thing) && it.thing.noun != Noun::Authority;
+    let is_in_the_way = |it: &Refused| {
+        plan.created.contains(&it.thing) && CLASHES.iter().any(|code| code.as_str() == it.code)
+    };
     if flags.sync && outcome.refused.iter().all(|it| !is_fatal(it) || is_in_the_way(it)) {
         sync::prune(&app.admin.unrestricted(), &app.info.logins, removals, flags, &mut outcome).await?;
         if outcome.refused.iter().any(is_in_the_way) {
@@ -133,6 +144,7 @@ async fn run_plan(app: &App, flags: ReloadFlags, is_dry: bool) -> ApiResult<Relo
             outcome.refused.retain(|it| !again.created.contains(&it.thing));
             outcome.created.extend(again.created);
         }
+        outcome.refused.extend(left_out);
         // A channel that keeps events only for its readers loses them with the last one, before its own step.
         let is_missing = |it: &Discard| {
             !outcome.discards.iter().any(|done| (done.kind, &done.name) == (it.kind, &it.name))

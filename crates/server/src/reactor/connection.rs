@@ -3,6 +3,7 @@
 
 use super::browsers::Browsers;
 use crate::auth::login::{Caller, Certified, LoginError, Logins, Users, Via};
+use crate::cluster::Transport;
 use crate::handoff::Input;
 use crate::handoff::mailbox::{Inbox, mailbox};
 use crate::reactor::listener::Seat;
@@ -44,6 +45,8 @@ pub(crate) struct Arrival {
     pub via: Via,
     /// Its place among others that nobody knows, until it has sent credentials.
     pub newcomer: Option<Newcomer>,
+    /// Few seats are free, so unverified credentials do not keep it from being closed for a later connection.
+    pub is_crowded: bool,
     /// Tells it to leave.
     pub give_way: GiveWay,
     /// The user that its certificate names.
@@ -82,6 +85,7 @@ pub(crate) async fn serve_relayed(
     reactor: Rc<Reactor>,
 ) -> Option<String> {
     let mut connection = Connection::new(stream, adapter, conn, arrival, &reactor);
+    connection.relay = reactor.transport.clone().zip(relay).map(Box::new);
     // A client may give up a frozen member, and replace its connection, before that member counts as lost.
     let note_contact = |is_reached| {
         let cause = if is_reached { DisconnectCause::Client } else { DisconnectCause::Broker };
@@ -97,7 +101,11 @@ pub(crate) async fn serve_relayed(
         ended = connection.run(false) => ended,
         () = lost => Err(io::Error::new(io::ErrorKind::TimedOut, "the member that relays this connection does not respond")),
     };
-    if relay.is_some_and(|relay| relay.aborts) && connection.stream.was_aborted() {
+    // A clogged connection is not read, so the orderly close that reports a crashed client ends in a reset too.
+    if relay.is_some_and(|relay| relay.aborts)
+        && connection.stream.was_aborted()
+        && !connection.adapter.is_clogged()
+    {
         connection.blame_broker();
     }
     connection.end(ended).await;
@@ -139,6 +147,7 @@ pub(crate) struct Connection<S> {
     browsers: Option<Box<Browsers>>,
     /// Ends when that login counts no more, and says why.
     removal: Option<Pin<Box<dyn Future<Output = &'static str> + Send>>>,
+    relay: Option<Box<(Transport, RelayingMember)>>,
 }
 
 /// Why a connection is no longer served on its thread.
@@ -276,6 +285,7 @@ impl<S: Stream> Connection<S> {
             caller: None,
             browsers: None,
             removal: None,
+            relay: None,
         }
     }
 
@@ -443,7 +453,15 @@ impl<S: Stream> Connection<S> {
         if std::mem::replace(&mut self.received, received) != received || !self.reads() {
             self.adapter.note_life(now);
         }
-        self.adapter.deadline(now, &mut self.commands);
+        let mut closing = Vec::new();
+        self.adapter.deadline(now, &mut closing);
+        // The client's heartbeats may be stuck at a frozen member.
+        if self.adapter.is_closed()
+            && self.relay.as_deref().is_some_and(|(transport, it)| transport.is_silent(it.member))
+        {
+            self.blame_broker();
+        }
+        self.commands.append(&mut closing);
     }
 
     /// Whether what the client sends can be taken.
@@ -571,7 +589,7 @@ impl<S: Stream> Connection<S> {
     fn begin_login(&mut self) {
         let (Some(request), Some(arrival)) = (self.adapter.poll_login(), &mut self.arrival) else { return };
         // From here on the client waits for the broker, so it is not closed as an idle stranger.
-        arrival.newcomer = None;
+        arrival.newcomer.take_if(|_| !arrival.is_crowded);
         let (logins, via) = (self.place.threads.logins.clone(), arrival.via);
         let certified = arrival.certified.clone().filter(|certified| certified.name == request.user);
         self.login = Some(Box::pin(async move {

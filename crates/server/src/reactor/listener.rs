@@ -86,7 +86,9 @@ impl Connections {
                 "max_connections limit reached: refusing new connections"
             );
         }
-        Some((seat?, Arrival { via, newcomer: Some(newcomer), give_way, certified: None }))
+        let open = self.table.lock().unwrap_or_else(PoisonError::into_inner).open;
+        let is_crowded = open > self.limit - self.limit / NEWCOMERS_PART;
+        Some((seat?, Arrival { via, is_crowded, newcomer: Some(newcomer), give_way, certified: None }))
     }
 
     /// Seats an HTTP connection, which may become a WebSocket client, while half of the seats are free.

@@ -116,7 +116,10 @@ async fn check_steps(
     flags: ReloadFlags,
     plan: &mut Reload,
 ) -> Result<(), AdminError> {
-    let changed_bridges = plan.changed.iter().map(|it| it.thing.clone()).filter(|it| it.noun == Noun::Bridge);
+    // Other settings leave a bridge's consumers in place.
+    let of_rules =
+        plan.changed.iter().filter(|it| matches!(it.change.setting.as_str(), "send" | "topics" | "enabled"));
+    let changed_bridges = of_rules.map(|it| it.thing.clone()).filter(|it| it.noun == Noun::Bridge);
     let removed: Arc<Removed> = Arc::new(
         removals.iter().map(Step::thing).chain(changed_bridges).map(|it| (it.noun, it.name)).collect(),
     );

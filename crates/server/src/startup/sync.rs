@@ -46,6 +46,16 @@ pub(super) fn surplus(config: &Config, running: &[Exported]) -> Vec<Thing> {
     things
 }
 
+/// Takes the refused deletions out of a plan, and returns their refusals. ACL entries then stay too: they may protect what is kept.
+pub(crate) fn leave_out_refused(removals: &mut Vec<Step>, plan: &mut Reload) -> Vec<Refused> {
+    let of_removals = plan.refused.iter().filter(|it| removals.iter().any(|step| step.thing() == it.thing));
+    let refused: Vec<Refused> = of_removals.cloned().collect();
+    let goes = |thing: &Thing| refused.iter().all(|it| it.thing != *thing && thing.noun != Noun::Authority);
+    removals.retain(|step| goes(&step.thing()));
+    plan.deleted.retain(goes);
+    refused
+}
+
 /// Applies the deletions of a plan that has passed its checks. It stops at a step that the engine refuses after all, so that a
 /// destination which stays keeps its ACL entries.
 pub(crate) async fn prune(
@@ -56,13 +66,15 @@ pub(crate) async fn prune(
     outcome: &mut Reload,
 ) -> Result<(), AdminError> {
     let applied = declared(&*handle.file().applied().ok_or(AdminError::Stopped)?);
+    // A backlog that has arrived since the check is kept, as at a plain reload.
+    let on_loss = ReloadFlags { sync: false, ..flags }.on_loss();
     for step in removals {
         let thing = step.thing();
         // The file was edited after the plan was made.
         if applied.definitions.contains_key(&(thing.noun, thing.name.clone())) {
             continue;
         }
-        match handle.change().await.ask(ask::apply_step(step, flags.on_loss())).await {
+        match handle.change().await.ask(ask::apply_step(step, on_loss)).await {
             Ok(effect) => {
                 log_steps(&effect);
                 outcome.add_steps(effect);

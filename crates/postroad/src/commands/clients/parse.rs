@@ -18,7 +18,7 @@ pub(crate) fn duration(text: &str) -> Result<Duration, String> {
         _ => return Err("use a number with a unit, such as 250ms, 5s, 2m or 1h".to_owned()),
     };
     let number: f64 = number.parse().map_err(|_| format!("{number:?} is not a number"))?;
-    Duration::try_from_secs_f64(number * seconds).map_err(|error| error.to_string())
+    Duration::try_from_secs_f64(number * seconds).map_err(|_| "the time is out of range".to_owned())
 }
 
 /// An application property, `key=value`: a whole number, a number with a point, `true` or `false` have that type; all
