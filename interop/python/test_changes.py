@@ -10,7 +10,7 @@ from harness.cluster import FAILOVER_S
 from harness.mqtt import Device
 from harness.users import PASSWORD, user
 
-JOIN = '''
+JOIN = """
 [[channel]]
 name = "orders"
 retention = "interest"
@@ -21,7 +21,7 @@ capacity = 1
 name = "old"
 source = "orders"
 destination = "billing"
-'''
+"""
 
 
 def secured(make_broker, config="", words=()):
@@ -38,7 +38,9 @@ def alarms(broker, code):
     return [it["object"] for it in broker.api.must("GET", "overview")["alarms"] if it["code"] == code]
 
 
-@pytest.mark.parametrize(("edited", "count"), [(JOIN.replace("old", "new"), 8), (JOIN.partition("[[join]]")[0], 5)], ids=["renamed", "removed"])
+@pytest.mark.parametrize(
+    ("edited", "count"), [(JOIN.replace("old", "new"), 8), (JOIN.partition("[[join]]")[0], 5)], ids=["renamed", "removed"]
+)
 def test_a_join_that_leaves_the_file_forwards_only_its_backlog_and_is_not_overtaken(make_broker, edited, count):
     broker = make_broker(JOIN)
     broker.connect().sender("orders").send_all(range(5), durable=True)
@@ -89,8 +91,11 @@ def test_a_subscription_that_waits_for_capacity_keeps_its_backlog(broker, edit):
 
 
 def test_sync_needs_the_permissions_of_the_commands_and_hides_names(make_broker):
-    acl = '[[authority]]\nwho = "user:ops"\nallow = ["manage", "view"]\n[[authority]]\nwho = "user:ops"\nqueue = "hr.>"\ndeny = ["manage", "view"]\n'
-    broker = secured(make_broker, user("ops", "ops") + acl + '[[queue]]\nname = "hr.pay"\n[[subscription]]\nname = "s"\ntopic = "t"\nto = "hr.pay"')
+    acl = '[[authority]]\nwho = "user:ops"\nallow = ["manage", "view"]\n'
+    acl += '[[authority]]\nwho = "user:ops"\nqueue = "hr.>"\ndeny = ["manage", "view"]\n'
+    broker = secured(
+        make_broker, user("ops", "ops") + acl + '[[queue]]\nname = "hr.pay"\n[[subscription]]\nname = "s"\ntopic = "t"\nto = "hr.pay"'
+    )
     broker.api.must("PATCH", "queues", "hr.pay", body={"paused": True})
     broker.queues("other")
     broker.api.login = ("ops", PASSWORD)
@@ -189,7 +194,9 @@ def test_a_cluster_recognises_a_password_and_keeps_its_alarm_across_a_failover(m
 def test_a_password_works_with_and_without_its_line_end(make_broker, monkeypatch):
     monkeypatch.setenv("SECRET", "word\n")
     # A broker of release 0.4 has the line end in its password, as this user has.
-    far = make_broker('[[user]]\nname = "app"\npassword_env = "SECRET"\n[[user]]\nname = "A"\npassword = "word\\n"\nlink = true', name="far")
+    far = make_broker(
+        '[[user]]\nname = "app"\npassword_env = "SECRET"\n[[user]]\nname = "A"\npassword = "word\\n"\nlink = true', name="far"
+    )
     for password in ("word", "word\n"):
         far.connect(user="app", password=password).close()
     with pytest.raises(ConnectionError):
@@ -211,4 +218,10 @@ def test_fetched_messages_are_persistent_unless_their_queue_is_not(make_broker, 
 def test_upgrade_check_names_the_differences_from_0_4(broker):
     broker.stop()
     report = json.loads(broker.cli("upgrade", "check", str(broker.data), "--json").stdout)
-    assert [it["name"] for it in report["immediate"]] == ["redelivery-flag", "subscription-delete", "changes-refuse", "orderly-stop", "config-diff"]
+    assert [it["name"] for it in report["immediate"]] == [
+        "redelivery-flag",
+        "subscription-delete",
+        "changes-refuse",
+        "orderly-stop",
+        "config-diff",
+    ]

@@ -225,9 +225,17 @@ KINDS = [Queue, Channel, NamedObject, Join, RemoteJoin, TopicBridge, ChannelBrid
 
 
 def summary(outcome):
-    parts = {part: sorted((it["noun"], it["name"]) for it in outcome[part]) for part in ("created", "changed", "deleted", "kept", "refused")}
-    return {**parts, "discards": sorted((it["name"], it["messages"]) for it in outcome.get("discards", []) if not it["needs_confirmation"]
-                                        or (it["kind"], it["name"]) not in parts["refused"])}
+    parts = {
+        part: sorted((it["noun"], it["name"]) for it in outcome[part]) for part in ("created", "changed", "deleted", "kept", "refused")
+    }
+    return {
+        **parts,
+        "discards": sorted(
+            (it["name"], it["messages"])
+            for it in outcome.get("discards", [])
+            if not it["needs_confirmation"] or (it["kind"], it["name"]) not in parts["refused"]
+        ),
+    }
 
 
 class Site:
@@ -292,12 +300,18 @@ class Site:
         elif route == "command":
             self.broker.cli(holder.noun, "delete", *holder.words)
         else:
-            subprocess.run([BINARY, "mqsc", "--url", self.broker.url], input=holder.mqsc.format(holder.id), text=True, timeout=60, check=False)
+            subprocess.run(
+                [BINARY, "mqsc", "--url", self.broker.url], input=holder.mqsc.format(holder.id), text=True, timeout=60, check=False
+            )
         assert api.call("GET", *holder.path).status == (200 if holder.noun in ("queue", "channel", "bridge") else 404)
 
     def play(self, route):
-        edits = [(kind, edit) for kind in KINDS for edit in kind.edits if not self.cluster or edit == "remove" or kind is Queue
-                 or self.random.random() < 0.3]
+        edits = [
+            (kind, edit)
+            for kind in KINDS
+            for edit in kind.edits
+            if not self.cluster or edit == "remove" or kind is Queue or self.random.random() < 0.3
+        ]
         holders = [kind(self, next(self.numbers), edit) for kind, edit in edits]
         self.connect()
         self.write(it.text() for it in holders)
@@ -328,7 +342,7 @@ class Site:
         for holder in holders:
             count = len(holder.sent) - holder.discarded
             print(route, type(holder).__name__, holder.edit, holder.id, count)
-            assert holder.receive(count) in (holder.sent[:count], holder.sent[holder.discarded:])
+            assert holder.receive(count) in (holder.sent[:count], holder.sent[holder.discarded :])
         eventually(lambda: {"BACKLOG_KEPT", "DEFINITION_REFUSED"} & self.alarms(), set())
 
 
