@@ -60,7 +60,9 @@ fn a_subscription_that_waits_for_its_home_raises_an_alarm_and_keeps_its_order() 
         } else {
             retire(&mut net, 1, "a", None);
         }
-        play(&mut net, "pass 9\nc: publish topic://news/x 4\npass 9\nd: got D = 2..4");
+        // A new home can't know what the retired one has delivered.
+        let kept = if returns { "2 3" } else { "2*1 3*1" };
+        play(&mut net, &format!("pass 9\nc: publish topic://news/x 4\npass 9\nd: got D = {kept} 4"));
         assert_eq!([1, 3].map(|broker| blocked(&net, broker).len()), [0, 0]);
     }
     proves("NET-1507");
@@ -80,7 +82,8 @@ fn a_time_limit_or_an_operator_ends_the_wait_for_a_home() {
         } else {
             retire(&mut net, 1, "a", None);
         }
-        play(&mut net, "pass 40\nd: got D = 2\nbcd: stored DLQ =");
+        let late = if returns { "2" } else { "2*1" };
+        play(&mut net, &format!("pass 40\nd: got D = {late}\nbcd: stored DLQ ="));
     }
 }
 

@@ -63,7 +63,7 @@ fn samples() -> Vec<Fact> {
         is_awaited: true,
     };
     let generation = Some(SubscriptionGeneration { line: 1_798_876_346_584, after: 0 });
-    let object = postroad_model::id::ObjectKey(7);
+    let object = postroad_model::id::ObjectKey(0);
     let first = 1_099_511_627_778;
     vec![
         queue("orders", r#"{"own_keys":["ttl"],"ttl":5000}"#),
