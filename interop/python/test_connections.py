@@ -285,6 +285,7 @@ def test_a_taken_port_is_told_clearly(broker, tmp_path):
     assert str(broker.amqp_port) in again.stderr
 
 
+@pytest.mark.single_broker("it starts a second process on the data directory")
 def test_one_data_folder_serves_one_broker(broker, make_broker):
     import subprocess
 

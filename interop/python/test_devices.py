@@ -109,6 +109,7 @@ def test_all_devices_are_back_after_a_kill(make_broker):
     proves("MQTT-15")
 
 
+@pytest.mark.single_broker("it measures the memory of one process")
 def test_a_silent_device_takes_little_memory(broker):
     def resident():
         with open(f"/proc/{broker.process.pid}/status") as status:
@@ -240,6 +241,7 @@ def peak_mib(broker):
         return next(int(line.split()[1]) for line in status if line.startswith("VmHWM")) >> 10
 
 
+@pytest.mark.single_broker("it measures the memory of one process")
 def test_an_alias_does_not_multiply_a_long_topic(broker):
     before, alias, count = peak_mib(broker), b"\x03\x23\x00\x01", 1_500
     first = text("t" * 60_000) + alias

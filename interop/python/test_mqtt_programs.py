@@ -134,6 +134,7 @@ def test_the_figures_follow_what_clients_do(make_broker):
     proves("MQTT-16")
 
 
+@pytest.mark.single_broker("a follower's /metrics has only its own figures")
 def test_the_figures_count_what_a_slow_client_does_not_get(make_broker):
     broker = make_broker(OFTEN)
     slow, writer = Raw(broker.mqtt_port, "slow", properties=b"\x21\0\1"), Raw(broker.mqtt_port, "writer")
