@@ -81,6 +81,7 @@ def test_a_selector_limits_the_object_or_only_its_consumer(c, binding, outstandi
         proves("objects:T6", "SH-9", "ERR-6")
 
 
+@pytest.mark.single_broker("a follower's /metrics has only its own figures")
 def test_outstanding_events_are_counted_for_shared_objects_only(c):
     c.object("c", "x")
     c.object("c", "s", type="shared")

@@ -21,6 +21,7 @@ import org.apache.activemq.command.ActiveMQQueue;
 import org.apache.activemq.command.ActiveMQTopic;
 import org.apache.activemq.command.DestinationInfo;
 import org.apache.qpid.jms.JmsConnectionFactory;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
 /** Queue wildcards, advisories, patterns in rights, and repeated deliveries. */
@@ -60,7 +61,9 @@ class ActiveMqNamesTest extends ActiveMqBase {
         Spec.proves("OW-19");
     }
 
+    /** A follower's `/metrics` has only its own figures. */
     @Test
+    @Tag("single-broker")
     void advisoriesTellOfQueuesAndOfConsumersOfAnyProtocol() throws Exception {
         Session session = session("");
         MessageConsumer queues = session.createConsumer(new ActiveMQTopic("ActiveMQ.Advisory.Queue"));
