@@ -14,7 +14,7 @@ from harness.stomp import PATIENCE_S, Program
 ROUNDS = 20
 
 
-@pytest.fixture(params=["single", "follower"])
+@pytest.fixture(params=["single", pytest.param("follower", marks=pytest.mark.single_broker("it forms its own cluster"))])
 def broker(request, make_broker):
     if request.param == "single":
         return make_broker()

@@ -2,6 +2,7 @@
 
 import pathlib
 import re
+import http.client
 import ssl
 
 import pytest
@@ -25,11 +26,23 @@ def blocks(language):
     return re.findall(rf"```{language}\n(.*?)```", PAGE.read_text(), re.DOTALL)
 
 
+def is_ready(broker):
+    context = ssl.create_default_context(cafile=broker.folder / broker.ca)
+    context.check_hostname = False
+    connection = http.client.HTTPSConnection("127.0.0.1", broker.http_port, timeout=30, context=context)
+    try:
+        connection.request("GET", "/readyz")
+        return connection.getresponse().status == 200
+    except OSError:
+        return False
+    finally:
+        connection.close()
+
+
 @pytest.fixture(params=["the broker's own authority", "OpenSSL"])
 def encrypted(make_broker, request):
     """A broker that has no listeners without TLS."""
-    broker = make_broker(name="hamburg")
-    broker.stop()
+    broker = make_broker(name="hamburg", start=False)
     text = CONFIG.replace(":5671", f":{broker.amqp_port}").replace(":8161", f":{broker.http_port}")
     if request.param == "OpenSSL":
         made = broker.shell(blocks("sh")[-1])
@@ -40,8 +53,7 @@ def encrypted(make_broker, request):
         broker.ca = "tls/ca.pem"
     assert made.returncode == 0, made.stderr
     broker.config.write_text(text)
-    broker.log.unlink()
-    broker.ready = lambda: all(f"serving {protocol}" in broker.tail() for protocol in ("AMQP", "HTTP"))
+    broker.ready = lambda: is_ready(broker)
     return broker.start()
 
 
