@@ -13,7 +13,8 @@ use crate::http::{
 use crate::observe::Histogram;
 use crate::reactor::connection::Arrival;
 use crate::reactor::entrance::Entrance;
-use crate::reactor::listener::Connections;
+use crate::reactor::listener::{Connections, keep_backlog_out};
+use crate::reactor::protocols::PROTOCOLS;
 use crate::reactor::socket::{QuickAck, Wire};
 use crate::reactor::tls;
 use crate::reactor::tls::Certificates;
@@ -119,6 +120,9 @@ impl Relay {
             crate::tasks::spawn_local(async move {
                 // Latency counts here as it does at the leader.
                 let _ = stream.set_nodelay(true);
+                if let Some(row) = PROTOCOLS.iter().find(|row| row.protocol == protocol) {
+                    keep_backlog_out(&stream, row.unsent);
+                }
                 relay.pass_on(stream, (protocol, tls), &options, arrival).await;
                 drop(seat);
             });

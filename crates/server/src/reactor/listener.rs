@@ -188,7 +188,7 @@ pub(super) async fn accept(reactor: Rc<Reactor>, row: &'static Row, bound: Bound
 
 /// Keeps the backlog of a slow peer in its adapter. The system would take megabytes of it, and tell of progress only when a third of
 /// that has gone.
-pub(super) fn keep_backlog_out(stream: &TcpStream, unsent: u32) {
+pub(crate) fn keep_backlog_out(stream: &TcpStream, unsent: u32) {
     #[cfg(target_os = "linux")]
     if let Err(error) = socket2::SockRef::from(stream).set_tcp_notsent_lowat(unsent) {
         tracing::debug!(%error, "failed to set TCP_NOTSENT_LOWAT");
