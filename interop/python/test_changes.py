@@ -77,14 +77,15 @@ def test_a_lower_ttl_counts_the_events_that_only_a_join_keeps(make_broker):
 def test_taking_over_the_backlog_of_a_bridge_needs_the_permission_to_receive_it(make_broker):
     def put(name, topics):
         rules = [{"filter": topics, "direction": "out"}]
-        return broker.api.call("PUT", "bridges", name, body={"url": f"mqtt://127.0.0.1:{broker.mqtt_port}", "enabled": False, "topics": rules})
+        body = {"address": f"mqtt://127.0.0.1:{broker.mqtt_port}", "enabled": False, "topics": rules}
+        return broker.api.call("PUT", "bridges", name, body=body)
 
-    acl = '[[authority]]\nwho = "user:ops"\nallow = ["manage", "view"]\n[[authority]]\nwho = "user:ops"\ntopic = "news"\nallow = ["receive"]\n'
-    broker = secured(make_broker, user("ops", "ops") + acl)
+    acl = '[[authority]]\nwho = "user:ops"\nallow = ["manage", "view"]\n[[authority]]\nwho = "user:ops"\ntopic = "hr"\ndeny = ["receive"]\n'
+    broker = secured(make_broker, user("ops", "ops") + acl + '[[channel]]\nname = "hr"\n')
     assert put("b", "hr/#").status == 201
     broker.connect(user="admin", password=PASSWORD).sender("topic://hr/pay").send("secret", durable=True)
     broker.api.login = ("ops", PASSWORD)
-    assert put("own", "news/#").status == 201
+    assert (put("own", "news/#").status, put("other", "hr/#").status) == (201, 403)
     body = {"topics": [{"filter": "news/#", "direction": "out"}]}
     assert broker.api.call("PATCH", "bridges", "b", body=body).code == "NOT_AUTHORIZED"
 

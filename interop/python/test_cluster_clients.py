@@ -59,7 +59,8 @@ def test_heartbeats_that_a_frozen_follower_holds_back_use_up_no_attempt(members,
     leader, follower, _ = members
     leader.queues("q", max_delivery_attempts=1)
     leader.connect().sender("q").send("innocent", durable=True)
-    client = send(follower.stomp_port, b"CONNECT\naccept-version:1.2\nhost:h\nheart-beat:700,0\n\n\0SUBSCRIBE\nid:1\ndestination:/queue/q\nack:client\n\n\0")
+    client = send(follower.stomp_port, b"CONNECT\naccept-version:1.2\nhost:h\nheart-beat:700,0\n\n\0")
+    client.sendall(b"SUBSCRIBE\nid:1\ndestination:/queue/q\nack:client\n\n\0")
     assert any(b"MESSAGE" in line for line in client.makefile("rb"))
     client.sendall(b"\n")
     freeze(follower.process)

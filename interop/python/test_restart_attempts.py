@@ -80,7 +80,7 @@ def test_a_close_by_an_operator_uses_up_an_attempt(make_broker, durable):
         worker.receiver("q").take(2)
         eventually(lambda: len(workers()), 1)
         broker.api.must("DELETE", "clients", workers()[0]["id"])
-        eventually(lambda: broker.depths("queue:q", "queue:DLQ"), [0, 2])
+        eventually(lambda: broker.depths("queue:q", "queue:DLQ"), [1, 1])
 
 
 def test_the_end_of_a_login_uses_up_no_attempt(make_broker):

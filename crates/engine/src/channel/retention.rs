@@ -130,6 +130,18 @@ impl Broker {
 }
 
 impl State {
+    /// Whether the reader is a leftover's, and the event came after its backlog.
+    pub(crate) fn is_past_backlog(&self, reader: ReaderKey, id: EventId) -> bool {
+        let reader = &self.readers[reader];
+        let last = match &reader.who {
+            Who::Join(join) if self.leftover_joins.contains(join) => {
+                self.joins[join].old_filters.back().map(|(last, _)| *last)
+            }
+            who => who.object().and_then(|it| self.facts.leftovers.get(&it)).map(|it| it.last),
+        };
+        last.is_some_and(|last| last < id)
+    }
+
     /// No reader needs an event of the channel below this id. Groups of offline subscriptions list no need.
     fn unneeded_below(&self, key: StoreKey) -> EventId {
         let has_groups = self.fanout.log == Some(key) && !self.fanout.absent.is_empty();

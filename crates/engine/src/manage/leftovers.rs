@@ -6,14 +6,13 @@ use crate::access::users::removed_user;
 use crate::admin::StoppedView;
 use crate::broker::Broker;
 use crate::channel::named_object::Object;
-use crate::channel::reader::{ReaderKey, Who};
 use crate::join::LEFTOVER_FILTER;
 use crate::manage::{configure, holdings, joins, object_changes};
 use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;
 use postroad_model::definition::Noun;
-use postroad_model::id::{EventId, JoinKey, ObjectKey};
+use postroad_model::id::{JoinKey, ObjectKey};
 use postroad_model::mention::Mention;
 use postroad_model::settings::{JoinSettings, OnBlock};
 use postroad_record::{Fact, FileSettings, Leftover};
@@ -74,20 +73,6 @@ pub(crate) fn keep(broker: &mut Broker, key: ObjectKey, noun: Noun, name: &str) 
     broker.storage.record_fact(Fact::Leftover { object: key, leftover: Some(leftover) });
     broker.storage.work.schedule(Task::Leftovers);
     true
-}
-
-impl State {
-    /// Whether the reader is a leftover's, and the event came after its backlog.
-    pub(crate) fn is_past_backlog(&self, reader: ReaderKey, id: EventId) -> bool {
-        let reader = &self.readers[reader];
-        let last = match &reader.who {
-            Who::Join(join) if self.leftover_joins.contains(join) => {
-                self.joins[join].old_filters.back().map(|(last, _)| *last)
-            }
-            who => who.object().and_then(|it| self.facts.leftovers.get(&it)).map(|it| it.last),
-        };
-        last.is_some_and(|last| last < id)
-    }
 }
 
 /// The subscription of a leftover, unless an operator has deleted it.

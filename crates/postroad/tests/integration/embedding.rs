@@ -2,7 +2,7 @@
 //! an edit that it needs to compile is a broken promise.
 
 use postroad_api::{Origin, Request, Response, StoreKind, ask};
-use postroad_client::codec::{Body, Message};
+use postroad_client::codec::message::{Body, Message};
 use postroad_client::{Client, ConnectOptions, ReceiverOptions, SenderOptions};
 use postroad_config::{Config, Protocol};
 use postroad_server::{Broker, Compatibility, EngineThread, ServeOptions};

@@ -134,7 +134,7 @@ async fn attempt(
     if transfer.discarded() != receiver.discarded {
         tracing::warn!(
             size,
-            "discarded this member's outdated data to make room: it does not vote until it has the snapshot"
+            "discarded this member's outdated data to free space: it does not vote until it has the snapshot"
         );
     }
     let mut buffer = BytesMut::new();
