@@ -21,6 +21,15 @@ pub(crate) async fn yield_to_sockets() {
     drop(spawn_local(tokio::task::yield_now()).await);
 }
 
+/// Does work that may block for ever, such as on a hung disk. Neither the caller nor the end of the process waits for it.
+pub(crate) fn detach(name: &str, work: impl FnOnce() + Send + 'static) {
+    if let Err(error) =
+        std::thread::Builder::new().name(format!("postroad-{name}")).stack_size(8 << 20).spawn(work)
+    {
+        tracing::error!(%error, name, "failed to start a thread");
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -45,14 +54,5 @@ mod tests {
             assert!(server.readable().now_or_never().is_some());
         };
         LocalSet::new().run_until(async { spawn_local(task).await }).await.unwrap();
-    }
-}
-
-/// Does work that may block for ever, such as on a hung disk. Neither the caller nor the end of the process waits for it.
-pub(crate) fn detach(name: &str, work: impl FnOnce() + Send + 'static) {
-    if let Err(error) =
-        std::thread::Builder::new().name(format!("postroad-{name}")).stack_size(8 << 20).spawn(work)
-    {
-        tracing::error!(%error, name, "failed to start a thread");
     }
 }

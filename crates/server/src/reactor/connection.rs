@@ -456,7 +456,7 @@ impl<S: Stream> Connection<S> {
         let mut closing = Vec::new();
         self.adapter.deadline(now, &mut closing);
         // The client's heartbeats may be stuck at a frozen member.
-        if self.adapter.is_closed()
+        if closing.iter().any(|it| matches!(it, Command::Disconnect { .. }))
             && self.relay.as_deref().is_some_and(|(transport, it)| transport.is_silent(it.member))
         {
             self.blame_broker();
