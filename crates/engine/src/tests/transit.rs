@@ -137,13 +137,11 @@ fn away_from_home(text: &str) -> Network {
 }
 
 #[test]
-fn a_message_that_has_become_too_large_for_its_home_is_a_dead_letter_there() {
+fn a_message_returns_to_its_home_although_the_size_limit_there_is_lower_by_now() {
     let text = "x".repeat(2_000);
     let mut net = away_from_home(&text);
-    play(
-        &mut net,
-        "a: queue jobs exclusive=true max_message_size=1024\nb: close B\npass 3\na: got A =; view DLQ depth=1",
-    );
+    play(&mut net, "a: queue jobs exclusive=true max_message_size=1024\nb: close B\npass 3");
+    play(&mut net, &format!("a: got A = {text}; stored DLQ ="));
 }
 
 #[test]
