@@ -28,8 +28,9 @@ const INTERVAL: Duration = Duration::from_millis(200);
 
 /// How long the member that completes a rollout is not ready at most.
 const APPLY_WITHIN: Duration = Duration::from_secs(10);
-/// Members before 0.6 digest no larger `max_message_size`. A larger one is a part of its own, which they do not compare.
+/// Members before 0.6 digest no larger `max_message_size`. The whole value is the part [`SIZE`], which they lack.
 const DIGESTED_SIZE: u64 = 16 << 20;
+const SIZE: &str = "max_message_size";
 
 /// A digest of each part of a file that the members share, by the part's name. Empty for a member without a file.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -57,7 +58,6 @@ impl Fingerprint {
         let mut broker = super::common::shared(config, "");
         let size = broker.max_message_size;
         broker.max_message_size = size.min(DIGESTED_SIZE);
-        let larger = (size > DIGESTED_SIZE).then(|| ("max_message_size", size.to_string()));
         let cluster = json!([config.cluster.replication, config.cluster.on_standby_loss]);
         let settings = json!([broker, config.broker.defaults, config.dead_letters, cluster]);
         let digest = |text: String| STANDARD.encode(digest::digest(&digest::SHA256, text.as_bytes()));
@@ -66,10 +66,11 @@ impl Fingerprint {
                 "definitions",
                 if definitions.is_empty() { String::new() } else { digest(json!(definitions).to_string()) },
             ),
+            (SIZE, size.to_string()),
             ("settings", digest(settings.to_string())),
             ("users or secrets", if has_secrets { slow_digest(&logins, salt) } else { String::new() }),
         ];
-        Ok(Self(parts.into_iter().chain(larger).map(|(part, digest)| (part.to_owned(), digest)).collect()))
+        Ok(Self(parts.map(|(part, digest)| (part.to_owned(), digest)).into()))
     }
 
     /// Whether this file applies without a reload. One without any of the applied definitions or users does not: a member that joined
@@ -78,7 +79,9 @@ impl Fingerprint {
         let is_emptied = |(part, digest): (&String, &String)| {
             digest.is_empty() && applied.0.get(part).is_some_and(|it| !it.is_empty())
         };
-        self != applied && !self.0.iter().any(is_emptied)
+        // An upgrade alone changes no file.
+        let compared = self.0.iter().filter(|(part, _)| *part != SIZE || applied.0.contains_key(SIZE));
+        compared.ne(&applied.0) && !self.0.iter().any(is_emptied)
     }
 
     /// The parts in which this file differs from another one.
