@@ -340,7 +340,7 @@ def test_each_row_of_site_lost_names_the_command_that_imports_it(make_broker, tm
     far.queues("mail")
     far.channels("events")
     eventually(lambda: far.name in old.cli("net", "topology").stdout)
-    eventually(lambda: old.name in far.cli("net", "topology").stdout)
+    eventually(lambda: old.name in far.cli("net", "topology").stdout.split())
     far.join("events", f"q@{old.name}")
     old.connect("app").receiver("news", capability="topic", name="audit", durable=True).detach()
     eventually(lambda: [it["behind"] for it in old.api.must("GET", "members")["items"]], [0, 0])
