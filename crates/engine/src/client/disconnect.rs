@@ -13,7 +13,7 @@ impl Broker {
         }
     }
 
-    /// Who is responsible if this connection ends now.
+    /// The disconnect cause that applies if this connection ends now.
     pub(crate) fn disconnect_cause(&self, conn: ConnId) -> DisconnectCause {
         if self.storage.state.is_stopping {
             return DisconnectCause::Broker;

@@ -190,7 +190,7 @@ pub(crate) struct Conn {
     pub(crate) ended: Vec<ProducerKey>,
     /// True if its client sends everything again from the first message that found no room. No later one may get in before.
     pub(crate) stops_when_full: bool,
-    /// Who is responsible if it ends now.
+    /// The disconnect cause that applies if it ends now.
     disconnect_cause: DisconnectCause,
     /// Its wishes without effect that the log has named.
     warnings: Warnings,
