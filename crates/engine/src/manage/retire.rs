@@ -177,6 +177,15 @@ fn dispose_some(broker: &mut Broker, retiring: &mut Retiring) -> Result<Filling,
         }
         if gone.has_name {
             relay::back_out_missing(&mut broker.storage, &gone.name);
+            let state = &broker.storage.state;
+            let flows = state
+                .links
+                .outflows
+                .values()
+                .filter(|it| gone.is_called(state, &it.to) && flow::joins::may_resend(state, it));
+            for key in flows.map(|it| it.key).collect::<Vec<_>>() {
+                flow::joins::resend_in_doubt(&mut broker.storage, key);
+            }
         }
         // Returning messages are meant for the consumers of their queue, and not for that broker.
         home::release(broker, |state, home| gone.is_called(state, &home.broker))?;
@@ -458,6 +467,7 @@ fn waiting_for(
         .filter_map(|join| Some((flow::joins::queue_of(state, join.key)?, join)))
         .collect();
     let flows = state.links.outflows.values().filter(|flow| gone.is_called(state, &flow.to));
+    let flows = flows.filter(|it| !flow::joins::may_resend(state, it));
     let in_doubt: BTreeMap<_, _> = flows.map(|flow| (flow.key, flow.queue)).collect();
     let kept = gone.ids.iter().filter_map(|id| state.queues.get(kept_queue(*id).as_str()));
     let others = state.queues.iter().filter(|(name, _)| gone.has_name && kept_for(name).is_none());
@@ -496,7 +506,14 @@ fn waiting_for(
                     counted.take(store.origin_of(event), state.now.wall, &DedupeSettings::default());
                     if is_spare(state, gone, event, is_kept) { Reason::Spare } else { Reason::Publication }
                 }
-                Hold::Given(flow) if in_doubt.contains_key(&flow) => Reason::InDoubt,
+                Hold::Given(flow) if in_doubt.contains_key(&flow) => {
+                    let goes_on = store.is_transmission() && to.is_some_and(|to| !gone.is_called(state, to));
+                    if goes_on && flow::joins::is_relayed_event(event) {
+                        Reason::Passing
+                    } else {
+                        Reason::InDoubt
+                    }
+                }
                 Hold::Given(_) => continue,
                 _ if join.is_some() => Reason::Joined,
                 _ if !store.is_transmission() || flow::joins::join_of(state, key).is_some() => continue,

@@ -699,3 +699,49 @@ fn groups_of_one_bucket_take_the_same_of_two_equal_routes() {
     play(&mut net, &format!("a: publish jobs {}", groups.join(" ")));
     assert_eq!((texts(&net, 3, "D").len(), net.said - said), (301, 0), "no group is recalled");
 }
+
+#[test]
+fn events_of_a_join_in_doubt_at_a_lost_relay_arrive_once_and_in_order() {
+    for has_copy in [false, true] {
+        let mut net = square_over_b(
+            "d: queue jobs\na: channel sales; join sales->jobs@d; publish sales 1\nd: stored jobs = 1",
+        );
+        send_in_vain(&mut net, "publish sales 2..3");
+        if has_copy {
+            for (line, end) in (0..net.lines()).flat_map(|line| [(line, 0), (line, 1)]) {
+                net.read(line, end, usize::MAX);
+            }
+            net.brokers[1].sync();
+            continue_with(&mut net.brokers[1], "view d depth=2");
+            net.brokers[1].linked.clear();
+        }
+        stop(&mut net, 1);
+        play(&mut net, "a: publish sales 4");
+        net.barred = None;
+        play(&mut net, "pass 40\na: publish sales 5\nd: stored jobs = 1..5");
+        net.down = None;
+        play(&mut net, "pass 40\na: publish sales 6\nd: stored jobs = 1..6\nb: view d depth=0");
+    }
+    proves("NET-1308");
+}
+
+#[test]
+fn a_route_that_is_being_attached_is_not_full() {
+    for (sent, diverted) in [(2, 0), (3, 1)] {
+        let mut net = network(&vec![(0, None, 2), (0, Some(1), 2)]);
+        play(&mut net, "pass 2\nbc: queue jobs\nb: consume B jobs");
+        continue_with(&mut net.brokers[0], &format!("queue jobs\npublish jobs 1..{sent}"));
+        // Only the longer route, over `c`, answers.
+        for _ in 0..10 {
+            net.carry_out(0);
+            net.carry_out(2);
+            for (line, end) in (0..net.lines()).flat_map(|line| [(line, 0), (line, 1)]) {
+                net.read(line, end, usize::MAX);
+            }
+        }
+        assert_eq!(texts(&net, 1, "B").len(), diverted);
+        net.settle();
+        assert_eq!(texts(&net, 1, "B").len(), sent);
+    }
+    proves("NET-402");
+}

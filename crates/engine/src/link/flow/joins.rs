@@ -1,14 +1,15 @@
 //! Joins to other brokers: each has a transmission queue, and a flow from there to a neighbour.
 
 use crate::link::JOIN_QUEUE;
-use crate::link::flow::{Outflow, sender};
+use crate::link::flow::{Outflow, redirect, sender};
+use crate::link::owner::home;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
 use postroad_model::address::{Address, Kind};
 use postroad_model::id::{FlowKey, JoinKey, StoreKey};
 use postroad_model::settings::{QueueSettings, StoreType};
-use postroad_record::{MadeBy, Record, StoreDefinition};
+use postroad_record::{MadeBy, Record, StoreDefinition, StoredEvent};
 use postroad_resolver::{Ask, Intent, Place, resolve};
 
 /// The transmission queue of a join to another broker, with its flow, made now if it is not there.
@@ -56,6 +57,49 @@ pub(crate) fn open_ways_of_joins(storage: &mut Storage) -> Vec<(FlowKey, bool)> 
         }
     }
     flows
+}
+
+/// Whether a flow carries a join's events to a relay, and their destination drops duplicates. An archive stores each copy.
+pub(crate) fn may_resend(state: &State, flow: &Outflow) -> bool {
+    let join = join_of(state, flow.queue).and_then(|join| state.joins.get(&join));
+    flow.behind.is_some()
+        && join.is_some_and(|join| {
+            join.interested.is_none()
+                && state.store(join.source).is_some_and(|source| source.joins_out.contains(&join.key))
+        })
+}
+
+/// Whether the events of such a flow can reach the same destination over another neighbour.
+pub(crate) fn has_other_route(state: &State, key: FlowKey) -> bool {
+    let Some(flow) = state.links.outflows.get(&key).filter(|flow| may_resend(state, flow)) else {
+        return false;
+    };
+    let is_destination = |other: &Outflow| {
+        let target = other.target.as_deref().and_then(|target| Address::parse(target, None).ok());
+        flow.behind.as_ref().zip(target).is_some_and(|(to, target)| {
+            to.store == target.name && to.broker == target.broker.as_deref().unwrap_or(&other.to)
+        })
+    };
+    let mut others = state.links.outflows.of_queue(flow.queue).filter(|other| other.to != flow.to);
+    others.any(|other| state.links.is_connected(&other.to) && is_destination(other))
+}
+
+/// Returns the unconfirmed events of such a flow to their places in the join's queue (NET-1308).
+pub(crate) fn resend_in_doubt(storage: &mut Storage, key: FlowKey) {
+    let flow = &storage.state.links.outflows[key];
+    if !flow.given.is_empty() {
+        tracing::info!(relay = %flow.to, events = flow.given.len(), "resending a join's in-doubt events on another route");
+        let stored = flow.told;
+        storage.record(Record::Answered { flow: key, stored }, true);
+    }
+}
+
+/// Whether an addressed message is the event of another broker's join, whose destination drops duplicates.
+pub(crate) fn is_relayed_event(event: &StoredEvent) -> bool {
+    event.extra.as_ref().is_some_and(|extra| {
+        let is_of_join = !extra.path.iter().all(redirect::is_mark) && !home::is_returning(&extra.path);
+        is_of_join && extra.origin.is_some() && extra.topic.is_none() && !extra.archived
+    })
 }
 
 /// The transmission queue that a join needs. Events of a persistent channel are kept on disk on their way, too.

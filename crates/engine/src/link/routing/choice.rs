@@ -161,12 +161,32 @@ fn best_route(
     unread.before(&broker.storage.state.stores[key], best.map(|(offer, _)| offer.event)).map_or(Ok(best), Err)
 }
 
-/// Whether a message waits for a better way that is full, because its queue is not to be diverted.
+/// Whether a better route has yet to be attached, and its buffer will hold all messages that wait.
+fn is_better_route_opening(state: &mut State, key: StoreKey, offer: Offer) -> bool {
+    let store = &state.stores[key];
+    let queue = store.expect_queue();
+    if queue.routes.all.iter().all(|route| route.consumer.is_some()) {
+        return false;
+    }
+    let owner = owner::owner_of(state, store, store.log[offer.event].event());
+    let opening = state.links.outflows.of_queue(key).filter(|flow| !flow.is_open() && flow.refused.is_none());
+    let conns: Vec<_> = opening
+        .flat_map(|flow| &flow.carriers)
+        .filter_map(|link| state.links.table.get(link))
+        .filter(|link| !link.is_draining && queue.ready.len() <= u64::from(link.settings.prefetch))
+        .filter_map(|link| link.conn)
+        .collect();
+    conns
+        .into_iter()
+        .any(|conn| priority_of(state, key, conn, (offer.event, owner)).is_ok_and(|it| it > offer.priority.0))
+}
+
+/// Whether a message waits for a better route: one that is being opened, or one that is full if its queue is not to be diverted.
 fn must_wait(broker: &mut Broker, key: StoreKey, offer: Offer) -> bool {
     let store = &broker.storage.state.stores[key];
     let queue = store.expect_queue();
     if queue.settings.forwarding.divert == Divert::WhenFull && !queue.is_exclusive() {
-        return false;
+        return is_better_route_opening(&mut broker.storage.state, key, offer);
     }
     if let Owner::There(_) = owner::owner_of(&broker.storage.state, store, store.log[offer.event].event()) {
         // It has one way only.

@@ -87,11 +87,14 @@ impl<'a> Detours<'a> {
         }
     }
 
-    /// Ways have changed: joins to brokers further on may lead over other neighbours now. A flow of an earlier way gets nothing more,
-    /// and ends as a detour does.
+    /// Ways have changed: joins to brokers further on may lead over other neighbours now. A flow of an earlier way gets nothing more.
+    /// Its unconfirmed events take the new route if possible; otherwise it ends as a detour does.
     pub(crate) fn plan_joins(&mut self) {
         let flows = joins::open_ways_of_joins(&mut self.broker.storage);
         for &(key, is_wanted) in &flows {
+            if !is_wanted && joins::has_other_route(&self.broker.storage.state, key) {
+                joins::resend_in_doubt(&mut self.broker.storage, key);
+            }
             self.set(key, (!is_wanted).then_some(Detour::Ending));
             let flow = self.broker.storage.state.links.outflows.get(&key);
             if let Some(line) = flow.filter(|flow| !is_wanted && flow.given.is_empty()).map(|flow| flow.line)
