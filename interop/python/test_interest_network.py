@@ -308,3 +308,17 @@ def test_an_explicit_off_stops_forwarding_until_it_is_removed(make_broker, route
     near.connect().sender("rates").send("not set", durable=True)
     assert far.connect().receiver("rates::reader").accept(1) == ["not set"]
     proves("INT-19")
+
+
+def test_the_removal_of_a_retained_publication_stays_at_a_channel_that_does_not_send(make_broker):
+    topic = '[[topic]]\nname = "news"\nsubscriptions = "network"\n'
+    near, far = (make_broker(topic, name=name, broker='retain_topics = ["news/#"]') for name in "AB")
+    near.channels("news/kept", can_send=False)
+    near.link(far)
+    for broker in (far, near):
+        assert broker.cli("publish", "news/kept", broker.name).returncode == 0
+        await_idle(near, far)
+    near.api.must("DELETE", "topic-strings", "news/kept", "retained")
+    await_idle(near, far)
+    assert far.connect().receiver("topic://news/#").accept(1) == ["B"]
+    proves("INT-19")

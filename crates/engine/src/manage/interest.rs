@@ -148,7 +148,14 @@ fn explain_interest(
     let own = &state.settings.name;
     let (channel, from) = (normalise_channel_name(channel), from.unwrap_or_else(|| own.clone()));
     let conditions = match (from == *own, to == *own) {
-        (true, false) => conditions_from_here(state, &channel, &to),
+        (true, false) => {
+            let mut conditions = conditions_from_here(state, &channel, &to);
+            let store = state.channels.get(channel.as_str()).and_then(|key| state.store(*key));
+            if store.is_some_and(|store| abroad::reaches_wildcards(state, store, &to)) {
+                conditions.push(per_event(WILDCARDS, "to stop that, set can_send to false"));
+            }
+            conditions
+        }
         (false, true) => conditions_to_here(state, &channel, &from),
         _ => {
             let text = format!(
@@ -270,6 +277,8 @@ const LINK: &str = "a link connects the brokers and sends in that direction";
 const HOPS: &str = "the event did not arrive by interest-based forwarding, or 'relay' allows another hop";
 const AS_PUBLICATIONS: &str =
     "the events cross as publications of the topic: to stop that, set can_send or can_receive to false";
+const WILDCARDS: &str =
+    "regardless of these conditions, wildcard subscribers at the receiving broker get the events";
 const ORIGIN: &str = "the event did not come from the receiving broker";
 
 /// A condition, with the reason why it does not hold.

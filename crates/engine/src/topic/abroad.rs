@@ -342,8 +342,20 @@ pub(crate) fn passes_topics(state: &State, join: &Join, event: &StoredEvent) -> 
 
 /// Whether the events of a channel go to a broker as publications, because that subscribes to the channel's topic (INT-18).
 pub(crate) fn is_published_to(state: &State, channel: &Store, broker: &str) -> bool {
-    let topic = state.topics.abroad.outward(&channel.name);
-    let mut next_hops = state.topics.distant.next_hops(&topic, broker);
+    is_published_for(state, channel, broker, &state.topics.abroad.outward(&channel.name))
+}
+
+/// Whether they go to a broker's wildcard subscribers, which need no channel there.
+pub(crate) fn reaches_wildcards(state: &State, channel: &Store, broker: &str) -> bool {
+    let matches = |filter: &str| {
+        state.topics.abroad.streams.heard(filter).iter().any(|it| postroad_topics::matches(it, &channel.name))
+    };
+    let mut filters = state.topics.distant.filters().filter(|filter| postroad_topics::has_wildcards(filter));
+    filters.any(|filter| matches(filter) && is_published_for(state, channel, broker, filter))
+}
+
+fn is_published_for(state: &State, channel: &Store, broker: &str, filter: &str) -> bool {
+    let mut next_hops = state.topics.distant.next_hops(filter, broker);
     !Switch::Send.is_off(state, channel)
         && settings::goes_abroad(state, &channel.name)
         && next_hops.any(|to| state.links.is_connected(to) && lets_topic_pass(state, to, &channel.name))

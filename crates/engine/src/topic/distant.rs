@@ -96,6 +96,11 @@ impl Distant {
         ways.filter(move |(to, _)| to == broker).map(|(_, via)| via.as_str())
     }
 
+    /// The filters of other brokers, by their names in the network.
+    pub(super) fn filters(&self) -> impl Iterator<Item = &str> {
+        self.wanted.keys().map(|filter| &**filter)
+    }
+
     /// A broker said something new about a filter.
     pub(crate) fn look_at(&mut self, filter: Arc<str>) {
         self.due.insert(filter);

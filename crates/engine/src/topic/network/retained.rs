@@ -7,6 +7,7 @@ use crate::broker::Broker;
 use crate::command::ConnId;
 use crate::ingest::event::Facts;
 use crate::link::roster;
+use crate::link::routing::switch_off::Switch;
 use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;
@@ -297,9 +298,13 @@ fn give_some(broker: &mut Broker, neighbour: &str, told: &mut Told) -> bool {
 
 fn give(broker: &mut Broker, neighbour: &str, topic: &str, path: Vec<StoreUid>, event: Option<&StoredEvent>) {
     let state = &mut broker.storage.state;
-    // A leaf relays nothing.
-    let is_relayed = state.links.is_leaf() && path[0].0[8..] != state.broker_id[8..];
-    if is_relayed || !is_shared(state, topic) || !abroad::lets_topic_pass(state, neighbour, topic) {
+    let stays = if path[0].0[8..] == state.broker_id[8..] {
+        state.channels.get(topic).is_some_and(|key| Switch::Send.is_off(state, &state.stores[*key]))
+    } else {
+        // A leaf relays nothing.
+        state.links.is_leaf()
+    };
+    if stays || !is_shared(state, topic) || !abroad::lets_topic_pass(state, neighbour, topic) {
         return;
     }
     let extra = Extra { topic: Some(state.topics.abroad.outward(topic)), path, ..Extra::default() };
