@@ -22,6 +22,7 @@ fn rewrite(value: Value) -> Value {
     match value {
         Value::Awaited(it) => (*it).clone().into(),
         Value::Capabilities(it) => (*it).into(),
+        Value::Host(it) => (*it).clone().into(),
         Value::Owner(it) => (*it).clone().into(),
         Value::Retains(it) => (*it).into(),
         Value::Role(it) => (*it).into(),

@@ -48,8 +48,9 @@ def reason_of(call):
 class Subject:
     """An object as applications use it."""
 
-    def __init__(self, managers, kind, name):
+    def __init__(self, managers, kind, name, far_broker=None):
         self.here, self.other, self.far = managers
+        self.far_broker = far_broker
         self.kind, self.name, self.handles = kind, name, []
         self.holder = name if kind in ("QLOCAL", "QMODEL") else f"{name}.Q"
 
@@ -135,6 +136,15 @@ def is_advertised(it):
     return get(it.input(), wait=mq.PATIENCE_MS)[0] == b"x"
 
 
+def balance(it):
+    """The setting as the broker at the other end of the link has it. `test_generated_mqsc.py` observes its effect."""
+    def candidates():
+        return it.far_broker.api.must("GET", "explain", query=f"?address={it.name}").get("candidates")
+
+    eventually(lambda: bool(candidates()))
+    return candidates()[0]["balance"]
+
+
 def triggers(it):
     """The trigger messages after each of three puts. Only the last has a high priority."""
     initiation, counts = it.open(f"{it.name}.Q", IN), []
@@ -212,6 +222,9 @@ PROBES = {
     "CUSTOM": Probe(expires, {"CAPEXPRY(600)": True}),
     "CLUSTER": Probe(is_advertised, {"C": True}),
     "CLUSNL": Probe(is_advertised, {"LIST": True}),
+    "DEFBIND": Probe(lambda it: balance(it)["bind"], {"OPEN": "producer", "NOTFIXED": "message", "GROUP": "group"}, {"CLUSTER": "C"}),
+    "CLWLPRTY": Probe(lambda it: balance(it)["priority"], {"0": 0, "7": 7}, {"CLUSTER": "C"}),
+    "CLWLUSEQ": Probe(lambda it: balance(it)["prefer_local"], {"LOCAL": True, "ANY": False}, {"CLUSTER": "C"}),
     "TRIGGER": Probe(triggers, {"TRIGGER": [1, 0, 0], "NOTRIGGER": [0, 0, 0]}, TRIGGERED),
     "TRIGTYPE": Probe(triggers, {"FIRST": [1, 0, 0], "EVERY": [1, 1, 1], "NONE": [0, 0, 0]}, TRIGGERED),
     "TRIGDPTH": Probe(triggers, {"2": [0, 1, 0], "3": [0, 0, 1]}, TRIGGERED | {"TRIGTYPE": "DEPTH"}),
@@ -355,7 +368,7 @@ def test_every_row_has_a_probe():
 
 @pytest.mark.parametrize("route", ROUTES)
 @pytest.mark.parametrize("row", SETTINGS, ids=lambda row: f"{row.kind} {row.keyword}")
-def test_a_setting_is_shown_by_every_route_and_has_its_effect(managers, shown, row, route):
+def test_a_setting_is_shown_by_every_route_and_has_its_effect(managers, far, shown, row, route):
     probe = probe_of(row)
     for _, value, name in (it for it in objects(route) if it[0] == row):
         keyword, written = row.keyword, value.format(name).replace("''", "'")
@@ -365,7 +378,7 @@ def test_a_setting_is_shown_by_every_route_and_has_its_effect(managers, shown, r
         if row.table == "SHOWN":
             assert shown[row.kind, name][keyword] == written
             assert_numbers(managers[0], row.kind, name, {keyword: written})
-        with contextlib.closing(Subject(managers, row.kind, name)) as subject:
+        with contextlib.closing(Subject(managers, row.kind, name, far)) as subject:
             assert probe.observe(subject) == probe.results[value], value
     proves("MQI-16", "MQI-19", "MQI-21")
 

@@ -6,7 +6,7 @@ import pytest
 from mq import IN, OUT, C, drain, get, reason
 from test_queued_publications import DEFAULT, Application
 
-from harness import Broker, eventually, proves
+from harness import Broker, await_idle, eventually, proves
 from harness.imports import PASSWORD, add_users, import_into, start_all
 
 STREAM = "DEFINE QL({0})\nALTER NAMELIST(SYSTEM.QPUBSUB.QUEUE.NAMELIST) NAMES(SYSTEM.BROKER.DEFAULT.STREAM,{0})\n"
@@ -68,6 +68,7 @@ class Network:
         for name, broker in self.brokers.items():
             eventually(lambda broker=broker: {link["state"] for link in broker.api.must("GET", "links")["items"]}, {"running"})
             self.connect(name)
+        await_idle(*self.brokers.values())
         return self
 
     def __exit__(self, *_):
@@ -233,6 +234,37 @@ def test_a_queue_with_two_instances_keeps_its_defaults_and_fails_over(cluster):
     proves("IMP-11", "RES-L7")
 
 
+def test_open_options_override_the_binding_and_select_the_local_instance(tmp_path):
+    script = "ALTER QMGR CLWLUSEQ(ANY)\nDEFINE QL(FIXED) CLUSTER(C)\nDEFINE QL(FREE) CLUSTER(C) DEFBIND(NOTFIXED)\n"
+    with Network(tmp_path, {"A": script, "B": script}) as network:
+        eventually(lambda: len(network.brokers["A"].api.must("GET", "explain", query="?address=FREE").get("candidates", [])), 2)
+
+        def shares(name, options, manager=b""):
+            queue = ibmmq.Queue(network.managers["A"], ibmmq.OD(ObjectName=name.encode(), ObjectQMgrName=manager), OUT | options)
+            for _ in range(4):
+                queue.put(b"x")
+            queue.close()
+            eventually(lambda: sum(broker.depth(name, "queues") for broker in network.brokers.values()), 4)
+            return [len(drain(ibmmq.Queue(network.managers[at], name, IN), C.MQGMO_NO_PROPERTIES)) for at in "AB"]
+
+        assert shares("FREE", 0) == shares("FIXED", C.MQOO_BIND_NOT_FIXED) == [2, 2]
+        for name, options in [("FIXED", 0), ("FREE", C.MQOO_BIND_ON_OPEN)]:
+            assert sorted([shares(name, options), shares(name, options)]) == [[0, 4], [4, 0]]
+        assert shares("FREE", IN) == shares("FREE", 0, b"A") == [4, 0]
+    proves("RES-L16")
+
+
+def test_a_private_stream_reaches_the_child_and_no_other_member(tmp_path):
+    shared = STREAM.format("SPORT") + "DEFINE TOPIC(SPORT) TOPICSTR('sp') CLUSTER(C)\nDEFINE TOPIC(OPEN) TOPICSTR('open') CLUSTER(C)\n"
+    private = STREAM.format("SPORT") + "DEFINE TOPIC(SPORT) TOPICSTR('mine')\n"
+    with Network(tmp_path, {"A": shared, "G": private, "K": private + "ALTER QMGR PARENT(G)\n"}) as network:
+        for at in "AK":
+            network.news("G", "open", at)
+        network.publish("G", "mine/salaries", b"private")
+        assert [network.news("G", "open", at) for at in "KA"] == [[b"private"], []]
+    proves("STR-18")
+
+
 @pytest.mark.parametrize(
     "scripts",
     [
@@ -345,5 +377,5 @@ def test_the_report_names_what_no_other_queue_manager_gets(tmp_path):
     report = Network(tmp_path, {"A": script, "B": ""}).reports["A"]
     assert "PARENT(P): no counterpart: no sender channel leads to the parent" in report
     assert "CLUSTER(OTHER): changed: the object is visible to other cluster members only if" in report
-    assert "CLUSTER(C): no counterpart: the queue is not defined on other members" in report
+    assert "QA(SHUT) CLUSTER(C): taken over: advertise" in report
     proves("IMP-11")

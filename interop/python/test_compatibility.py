@@ -616,6 +616,13 @@ def mqsc(broker, script):
     return done.stdout
 
 
+@probe("cluster-workload", before=None, after="message")
+def the_binding_of_a_cluster_queue_of_a_script(make):
+    broker = make()
+    mqsc(broker, "DEFINE QL(WORK) CLUSTER(C) DEFBIND(NOTFIXED)\n")
+    return (broker.show("queues", "WORK").get("balance") or {}).get("bind")
+
+
 @probe("mqsc-defaults", before=(2, True, 7, (0, True)), after=(0, False, None, (9, False)))
 def non_persistent_messages_under_the_attributes_of_a_script(make):
     broker = make()

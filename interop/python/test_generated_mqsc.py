@@ -9,8 +9,9 @@ import random
 
 import pytest
 
-from harness import Refused, eventually, proves
+from harness import Refused, await_idle, eventually, proves
 from harness.imports import add_users, connect, import_into, start_all
+from harness.mq_cluster_model import LOCAL_QUEUES, OUTSIDE, MqClusters, PutFails
 from harness.mqsc_model import DEAD, TOPICS, USER, MqNetwork, Unresolved
 
 SEEDS = range(3 * int(os.environ.get("POSTROAD_CASES_FACTOR", "1")))
@@ -102,6 +103,83 @@ def test_every_name_of_an_imported_network_leads_where_it_did(make_broker, seed)
     proves("IMP-2")
 
 
+# Up to four instances get equal shares.
+PUTS = 12
+
+
+def put_batch(client, address, label, opens):
+    """Send `PUTS` messages over so many handles; whether they were accepted."""
+    try:
+        for handle in range(opens):
+            sender = client.sender(f"queue:///{address}")
+            sender.send_all([f"{label}|{handle}"] * (PUTS // opens), durable=True)
+            sender.close()
+    except Refused:
+        return False
+    return True
+
+
+@pytest.mark.parametrize("seed", SEEDS[::3])
+def test_imported_clusters_choose_instances_as_ibm_mq_does(make_broker, tmp_path, seed):
+    model = MqClusters(seed)
+    brokers = {name: make_broker(name=name, start=False) for name in [OUTSIDE, *model.clusters]}
+    for name in brokers:
+        (tmp_path / name).write_text(model.script(name, {name: broker.amqp_port for name, broker in brokers.items()}))
+    for name, broker in brokers.items():
+        members = [f"--member={it}={tmp_path / it}" for it in model.clusters if name != OUTSIDE]
+        import_into(broker, "mqsc", (tmp_path / name).read_text(), *members)
+    start_all(brokers.values())
+    expected, bound, balanced = {}, set(), set()
+
+    def put_everywhere(phase):
+        running = {name: broker for name, broker in brokers.items() if name not in model.stopped}
+        await_idle(*running.values(), within=60)
+        for at, broker in running.items():
+            client = connect(broker)
+            for address in model.addresses(at):
+                label, opens = f"{phase}: {address} at {at}", 1
+                try:
+                    expected[label] = model.put(at, address)
+                except PutFails:
+                    assert not put_batch(client, address, label, 1), label
+                    continue
+                if model.binds_on_open(address):
+                    bound.add(label)
+                    opens = 1 if at == OUTSIDE else len(expected[label])
+                # The channel from outside counts as one handle at the gateway.
+                if not (at == OUTSIDE and label in bound):
+                    balanced.add(label)
+                assert put_batch(client, address, label, opens), label
+            await_idle(*running.values(), within=60)
+
+    put_everywhere("imported")
+    for name in LOCAL_QUEUES:
+        member = model.chance.choice([member for member, objects in model.objects.items() if name in objects])
+        model.objects[member][name].put ^= True
+        brokers[member].api.must("PATCH", "queues", name, body={"put": model.objects[member][name].put})
+    stopped = model.chance.choice("ABCD")
+    await_idle(*brokers.values(), within=60)
+    brokers[stopped].stop()
+    model.stopped.add(stopped)
+    put_everywhere("in maintenance")
+    brokers[stopped].start()
+    await_idle(*brokers.values(), within=60)
+
+    arrived, of_handle = collections.defaultdict(collections.Counter), collections.defaultdict(set)
+    for member, objects in model.objects.items():
+        client = connect(brokers[member])
+        for queue in ["DLQ", *(name for name, it in objects.items() if it.kind == "QLOCAL")]:
+            for message in client.receiver(queue).drain(5000):
+                arrived[message.body.split("|")[0]][member, queue] += 1
+                of_handle[message.body].add((member, queue))
+    assert set(arrived) == set(expected)
+    for label, places in expected.items():
+        assert arrived[label].total() == PUTS and set(arrived[label]) <= places, label
+        assert label not in balanced or arrived[label] == dict.fromkeys(places, PUTS // len(places)), label
+    assert [body for body, places in of_handle.items() if body.split("|")[0] in bound and len(places) > 1] == []
+    proves("IMP-11", "RES-L15", "RES-L16")
+
+
 def cluster_script(name, ports, repositories, hosts):
     """A member's script. Each has a private queue, the hosts share WORK, and the first host has the only instance of ONE."""
     peer = next(other for other in repositories if other != name)
@@ -131,6 +209,7 @@ def test_an_imported_cluster_spreads_work_and_outlasts_a_member(make_broker, tmp
     start_all(brokers.values())
     for broker in brokers.values():
         eventually(lambda broker=broker: [link["state"] for link in broker.api.must("GET", "links")["items"]], ["running"] * 3)
+    await_idle(*brokers.values())
     clients = {name: connect(brokers[name]) for name in [gate, *hosts]}
     workers = {host: clients[host].receiver("WORK") for host in hosts}
     sender, sent, arrived = clients[gate].sender("WORK"), [], []
@@ -179,6 +258,9 @@ def test_the_user_of_a_cluster_receiver_limits_both_ends_of_a_link(make_broker, 
         for queue in ("SECRET", "OPEN"):
             client.sender(f"{queue}@{far.name}").send(queue, durable=True)
         eventually(lambda far=far: [far.depth(queue, "queues") for queue in ("SECRET", "OPEN")], [0, 1])
+        near.api.must("PATCH", "queues", "WORK", body={"put": False})
+        far.api.must("PATCH", "queues", "WORK", body={"put": True})
+        await_idle(near, far)
         client.sender("WORK").send("job")
         receiver = worker.receiver("WORK")
         assert receiver.accept(1) == ["job"]
@@ -189,17 +271,21 @@ def test_the_user_of_a_cluster_receiver_limits_both_ends_of_a_link(make_broker, 
 
 @pytest.mark.parametrize("profile", ["WORK", "'**'"])
 def test_a_member_without_an_instance_can_only_send_to_a_spread_queue(make_broker, tmp_path, profile):
-    broker = make_broker(name="QA", start=False)
-    ports = {"QA": broker.amqp_port, "Q1": broker.amqp_port, "Q2": broker.amqp_port}
+    broker, *hosts = brokers = [make_broker(name=name, start=False) for name in ("QA", "Q1", "Q2")]
+    ports = {it.name: it.amqp_port for it in brokers}
     scripts = {name: cluster_script(name, ports, ["Q1", "Q2"], ["Q1", "Q2"]) for name in ports}
     for name, script in scripts.items():
         (tmp_path / name).write_text(script)
     record = f"SET AUTHREC PROFILE({profile}) OBJTYPE(QUEUE) PRINCIPAL('app') AUTHADD(ALLMQI)\n"
     import_into(broker, "mqsc", scripts["QA"] + record, *(f"--member={it}={tmp_path / it}" for it in scripts))
     add_users(broker, "app")
-    client = connect(broker.start(), "app")
+    for host in hosts:
+        import_into(host, "mqsc", scripts[host.name], *(f"--member={it}={tmp_path / it}" for it in scripts))
+    start_all(brokers)
+    await_idle(*brokers)
+    client = connect(broker, "app")
     client.sender("WORK").send("job")
     for browse in (False, True):
-        with pytest.raises(Refused, match="NOT_AUTHORIZED"):
+        with pytest.raises(Refused, match="QUEUE_NOT_FOUND"):
             client.receiver("WORK", browse=browse)
     proves("IMP-11")

@@ -2,6 +2,7 @@
 
 use crate::refusal::{Code, Refusal};
 use crate::report::ReportOptions;
+use crate::settings::Binding;
 use std::fmt;
 
 /// The kind of thing that an address names.
@@ -47,6 +48,10 @@ pub struct Options {
     pub literal: bool,
     /// `targetClient=1`: MQI applications get the data without an MQRFH2 header.
     pub omits_rfh2: bool,
+    /// `bind=producer|message|group`: overrides `balance.bind` (RES-L16).
+    pub bind: Option<Binding>,
+    /// `local=true`: a local instance of the queue is always used (RES-L16).
+    pub local: bool,
 }
 
 /// The URI schemes of addresses (ADR-4).
@@ -165,6 +170,8 @@ fn parse_options(whole: &str, text: &str) -> Result<Options, Refusal> {
             "expiry" => options.expiry_ms = optional(whole, key, value, |_: &u64| true)?,
             "report" => options.report = optional(whole, key, value, |_: &ReportOptions| true)?,
             "literal" => options.literal = optional(whole, key, value, |_: &bool| true)? == Some(true),
+            "bind" => options.bind = optional(whole, key, value, |_: &Binding| true)?,
+            "local" => options.local = optional(whole, key, value, |_: &bool| true)? == Some(true),
             "targetClient" => options.omits_rfh2 = value == "1",
             _ if OPTIONS.contains(&key) => {}
             _ => {
@@ -306,6 +313,8 @@ impl fmt::Display for Address {
         option(f, "persistence", self.options.durable.map(|d| if d { "2".into() } else { "1".into() }))?;
         option(f, "expiry", self.options.expiry_ms.map(|e| e.to_string()))?;
         option(f, "literal", self.options.literal.then(|| true.to_string()))?;
+        option(f, "bind", self.options.bind.map(|bind| bind.as_str().to_owned()))?;
+        option(f, "local", self.options.local.then(|| true.to_string()))?;
         option(f, "report", self.options.report.map(|report| report.to_string()))
     }
 }

@@ -334,6 +334,12 @@ behaviours! {
         after: "Process settings accept either wildcard syntax, as policies do, and a misplaced wildcard is an error. Patterns that \
             matched nothing take effect, also in `delete_match`: run `postroad check` first.",
     }
+    ClusterWorkload("cluster-workload", V0_6, Scope::CommandLine) {
+        before: "In `postroad mqsc` and PCF, `CLUSTER` only advertises a queue, so each sending broker uses one instance. The MQI \
+            library ignores the `MQOO_BIND_` options.",
+        after: "`CLUSTER`, `DEFBIND`, `CLWLPRTY` and `CLWLUSEQ` set `balance`, so the instances take turns. The `MQOO_BIND_` options \
+            override `DEFBIND`.",
+    }
     AtomicSync("atomic-sync", V0_6, Scope::CommandLine) {
         before: "If `config reload --sync` refuses to delete something, it applies the rest, but deletes no ACL entries.",
         after: "If the check of `config reload --sync` refuses a step, nothing is changed.",

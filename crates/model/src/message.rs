@@ -374,7 +374,13 @@ impl Message {
         if reader.list().ok()?.1 <= PLACE {
             return None;
         }
-        self.properties()?.group_id().map(ValueRef::Text)
+        self.group().map(ValueRef::Text)
+    }
+
+    /// `group-id` as text.
+    #[must_use]
+    pub fn group(&self) -> Option<&str> {
+        self.properties()?.group_id()
     }
 
     /// Whether it has no properties but `message-id`, `user-id` and `to`, and none of an application.

@@ -47,12 +47,15 @@ impl Session {
                 ]);
             }
             ObjectKind::Manager => Command::new(Verb::Display, Kind::Manager, ""),
-            _ => Command::new(Verb::Display, Kind::Queue, &object.name),
+            _ => {
+                let name = object.name.clone();
+                return Ok(postroad_mqsc::inquire_queue(&self.client, &name).await?);
+            }
         };
         let kind = command.kind;
         match execute(&self.client, &command.with("ALL")).await.map_err(Failure::from) {
             // Every client learns these when it connects, so they need no permission.
-            Err(failure) if kind == Kind::Manager && failure.reason == mq::MQRC_NOT_AUTHORIZED => {
+            Err(failure) if failure.reason == mq::MQRC_NOT_AUTHORIZED => {
                 let open = self.client.peer().properties.unwrap_or_default();
                 let letters = open.get("postroad:dead-letter-queue").and_then(|it| it.as_str());
                 let known = serde_json::json!({ "name": self.broker, "dead_letter_queue": letters });

@@ -10,8 +10,8 @@ use libmqm_sys as mq;
 use postroad_client::codec::{Symbol, Value};
 use postroad_client::{Client, Credit, NodeKind, ReceiverOptions, Sender, SenderOptions};
 use postroad_model::address::{Address, Kind};
+use postroad_model::compatibility::Behaviour;
 use postroad_model::settings::MqiSettings;
-use postroad_mqsc::{Command, Verb};
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 
@@ -31,8 +31,7 @@ const BINDING: i32 = mq::MQOO_BIND_ON_OPEN | mq::MQOO_BIND_NOT_FIXED | mq::MQOO_
 /// Options that hold anyway, or that only allow something.
 const MET: i32 =
     mq::MQOO_FAIL_IF_QUIESCING | mq::MQOO_NO_READ_AHEAD | mq::MQOO_NO_MULTICAST | mq::MQOO_RESOLVE_NAMES;
-const INEFFECTIVE: i32 =
-    mq::MQOO_READ_AHEAD | mq::MQOO_RESOLVE_LOCAL_Q | mq::MQOO_BIND_ON_OPEN | mq::MQOO_BIND_ON_GROUP;
+const INEFFECTIVE: i32 = mq::MQOO_READ_AHEAD | mq::MQOO_RESOLVE_LOCAL_Q;
 
 /// The variable-length strings of MQOD.
 #[derive(Clone, Debug, Default)]
@@ -66,6 +65,8 @@ pub(crate) struct Object {
     /// The name that the application knows; for a topic, its string if that is known.
     pub(crate) name: String,
     pub(crate) address: String,
+    /// Whether `ObjectQMgrName` is the connected broker.
+    names_own_broker: bool,
     /// The queue and its broker, behind aliases and remote queues.
     pub(crate) resolved: (String, String),
     pub(crate) output: Option<Sender>,
@@ -114,6 +115,7 @@ impl Object {
             options,
             name,
             address,
+            names_own_broker: false,
             resolved,
             output: None,
             input: None,
@@ -140,9 +142,33 @@ impl Object {
         let kind = Some(if self.kind == ObjectKind::Topic { NodeKind::Topic } else { NodeKind::Queue });
         let capabilities = vec![Symbol::from_static("postroad:resolve")];
         let options = SenderOptions { kind, capabilities, ..SenderOptions::default() };
-        let sender = Box::pin(client.sender(&self.address, options)).await?;
+        let sender = Box::pin(client.sender(&self.output_address(client), options)).await?;
         self.learn(sender.property(MqiSettings::PROPERTY));
         Ok(self.output.insert(sender))
+    }
+
+    /// The address with the options that select an instance of a cluster queue (RES-L16).
+    fn output_address(&self, client: &Client) -> String {
+        let bind = match self.options & BINDING {
+            mq::MQOO_BIND_ON_OPEN => Some("bind=producer"),
+            mq::MQOO_BIND_NOT_FIXED => Some("bind=message"),
+            mq::MQOO_BIND_ON_GROUP => Some("bind=group"),
+            _ => None,
+        };
+        let is_local = self.names_own_broker || self.options & (READING | mq::MQOO_SET) != 0;
+        let options: Vec<&str> = bind.into_iter().chain(is_local.then_some("local=true")).collect();
+        // A referenced reply address may be a topic, or have options of its own.
+        let is_plain = self.kind == ObjectKind::Queue && !self.address.contains(['?', ':', '$']);
+        if options.is_empty() || !is_plain {
+            return self.address.clone();
+        }
+        if postroad_mqsc::compatibility_of(client).is_some_and(|it| it.has(Behaviour::ClusterWorkload)) {
+            return format!("{}?{}", self.address, options.join("&"));
+        }
+        if bind.is_some() {
+            log::notice("the MQOO_BIND_ options have no effect below compatibility 0.6");
+        }
+        self.address.clone()
     }
 
     /// Takes the attributes from the property of an attach.
@@ -262,9 +288,7 @@ fn check_open(od: &mq::MQOD, request: &OpenRequest, options: i32) -> Result<()> 
         "a selector requires an input or browse option",
     )?;
     if options & INEFFECTIVE != 0 {
-        log::notice(
-            "MQOO_READ_AHEAD, MQOO_RESOLVE_LOCAL_Q, MQOO_BIND_ON_OPEN and MQOO_BIND_ON_GROUP have no effect",
-        );
+        log::notice("MQOO_READ_AHEAD and MQOO_RESOLVE_LOCAL_Q have no effect");
     }
     Ok(())
 }
@@ -322,6 +346,7 @@ impl Session {
                 require(!name.is_empty(), mq::MQRC_UNKNOWN_OBJECT_NAME, "ObjectName is blank")?;
                 let mut queue =
                     object(ObjectKind::Queue, &name, queue_address(&name, &manager, &self.broker));
+                queue.names_own_broker = manager == self.broker;
                 if !is_here {
                     only(mq::MQOO_OUTPUT)?;
                 } else if BUILT_IN_MODELS.contains(&name.as_str()) {
@@ -410,11 +435,7 @@ impl Session {
             queue.resolve(&resolved);
         }
         if queue.options & (READING | mq::MQOO_OUTPUT) == 0 {
-            postroad_mqsc::execute(
-                &self.client,
-                &Command::new(Verb::Display, postroad_mqsc::Kind::Queue, &queue.name),
-            )
-            .await?;
+            postroad_mqsc::inquire_queue(&self.client, &queue.name).await?;
         }
         Ok(queue)
     }

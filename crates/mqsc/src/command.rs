@@ -1,7 +1,7 @@
 //! Commands, and how they are read from MQSC text.
 
 use crate::reply::{Reply, Result, Row, Value, reason, refused};
-use crate::{Kind, table};
+use crate::{Kind, namelist, table};
 use postroad_import::{Fault, MqscCommand, attributes, mqsc_commands};
 
 /// The action of a command.
@@ -137,7 +137,8 @@ impl Command {
     /// # Errors
     /// The command or one of its parameters is not supported.
     pub fn check(&self) -> Result<Reply> {
-        if !table::verbs(self.kind).contains(&self.verb) {
+        let is_other_list = self.kind == Kind::Namelist && self.name != namelist::STREAMS;
+        if is_other_list || !table::verbs(self.kind).contains(&self.verb) {
             let verb = format!("{:?}", self.verb).to_uppercase();
             return Err(refused(
                 reason::UNKNOWN_COMMAND,
@@ -157,6 +158,7 @@ impl Command {
             return Err(refused(reason::SYNTAX, "a name ending in * is valid only with DISPLAY"));
         }
         let warnings = match self.verb {
+            _ if self.kind == Kind::Namelist => namelist::check(self).map(|()| Vec::new())?,
             Verb::Display => table::check_display(self)?,
             _ => table::changes(self, table::is_transmission(self))?.warnings,
         };

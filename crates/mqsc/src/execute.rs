@@ -3,12 +3,13 @@
 use crate::api::{self, path, text};
 use crate::command::{Command, Verb};
 use crate::reply::{Error, Reply, Result, Row, reason, refused};
-use crate::subscriptions;
 use crate::table::{self, Changes, collection};
+use crate::{namelist, subscriptions};
 use postroad_client::Client;
 use postroad_import::attributes::Kind;
 use postroad_model::compatibility::{Behaviour, Compatibility};
-use postroad_model::definition::is_command_queue;
+use postroad_model::definition::{BASE_TOPIC, is_command_queue};
+use postroad_model::percent::percent_encoded;
 use serde_json::{Value as Json, json};
 
 /// Carries out a command with the permissions of the connection's user.
@@ -20,6 +21,10 @@ pub async fn execute(client: &Client, command: &Command) -> Result<Reply> {
     let (kind, name) = (command.kind, command.name.as_str());
     let own = path(collection(kind), name);
     let done = match command.verb {
+        Verb::Display if kind == Kind::Namelist => {
+            return Ok(Reply { rows: vec![namelist::display(client).await?], ..reply });
+        }
+        _ if kind == Kind::Namelist => namelist::alter(client, command).await.map(|()| "altered")?,
         Verb::Display => return Ok(Reply { rows: display(client, command).await?, ..reply }),
         Verb::Define | Verb::Alter => {
             reply.warnings = change(client, command).await?;
@@ -110,6 +115,8 @@ async fn change(client: &Client, command: &Command) -> Result<Vec<String>> {
     let held = resources(client, kind, name).await?.pop();
     match held {
         None if !is_new => return Err(not_found(kind, name)),
+        // These objects of the root are implied while they have no definition, so also after `DELETE TOPIC`.
+        Some(ref it) if kind == Kind::Topic && name != BASE_TOPIC && it["made_by"] == "broker" => {}
         Some(_) if is_new && !command.has("REPLACE") => {
             let reason =
                 if kind == Kind::Subscription { reason::SUBSCRIPTION_EXISTS } else { reason::EXISTS };
@@ -136,6 +143,7 @@ async fn change(client: &Client, command: &Command) -> Result<Vec<String>> {
             "{name} was ignored: it is a system object without a target, and is not used for defaults"
         )]);
     }
+    limit_balance(kind, compatibility, held.as_ref(), &mut changes);
     let base = held.filter(|_| !is_new).unwrap_or_default();
     if has_defaults {
         drop_overrides(&command, &base, &mut changes.patch);
@@ -184,10 +192,63 @@ async fn with_like(client: &Client, command: &Command) -> Result<Command> {
 }
 
 /// The broker's compatibility; `None` for release 0.4. Unlike the status, the open frame needs no permission.
-fn compatibility_of(client: &Client) -> Option<Compatibility> {
+#[must_use]
+pub fn compatibility_of(client: &Client) -> Option<Compatibility> {
     let properties = client.peer().properties?;
     let version = properties.get("postroad:compatibility")?.as_str()?;
     Some(Compatibility::of_version(version).unwrap_or(Compatibility::NEWEST))
+}
+
+/// Leaves out the cluster attributes that would change the routing at an older compatibility.
+fn limit_balance(
+    kind: Kind,
+    compatibility: Option<Compatibility>,
+    held: Option<&Json>,
+    changes: &mut Changes,
+) {
+    let is_balanced = held.is_some_and(|it| it["balance"].is_object());
+    if is_balanced || compatibility.is_some_and(|it| it.has(Behaviour::ClusterWorkload)) {
+        return;
+    }
+    let Some(patch) = changes.patch.as_object_mut() else { return };
+    let balance = patch.remove("balance").unwrap_or_default();
+    let is_unbound = balance["bind"].as_str().is_some_and(|it| it != "producer");
+    if is_unbound || balance["priority"].as_u64() > Some(0) || balance["prefer_local"] == false {
+        changes
+            .warnings
+            .push("DEFBIND, CLWLPRTY and CLWLUSEQ have no effect below compatibility 0.6".to_owned());
+    }
+    if kind != Kind::Local
+        && let Some(advertise) = patch.remove("advertise")
+    {
+        patch.get_mut("mqi").and_then(Json::as_object_mut).map(|mqi| mqi.remove("cluster"));
+        if advertise == true {
+            changes
+                .warnings
+                .push("CLUSTER and CLUSNL apply only to local queues below compatibility 0.6".to_owned());
+        }
+    }
+}
+
+/// The attributes of a queue, or of the cluster queue of that name at another broker.
+///
+/// # Errors
+/// As [`execute`].
+pub async fn inquire_queue(client: &Client, name: &str) -> Result<Row> {
+    let unknown = match display(client, &Command::new(Verb::Display, Kind::Queue, name).with("ALL")).await {
+        Err(error @ Error::Refused { reason: reason::UNKNOWN_OBJECT, .. }) => error,
+        rows => return Ok(rows?.pop().unwrap_or_default()),
+    };
+    let query = format!("explain?address={}", percent_encoded(&format!("queue:///{name}")));
+    let mut instance = match api::request(client, "GET", &query, None).await {
+        Ok(explained) if explained["candidates"][0].is_object() => explained["candidates"][0].clone(),
+        Ok(_) | Err(Error::Refused { .. }) => return Err(unknown),
+        Err(error) => return Err(error),
+    };
+    instance["name"] = name.into();
+    instance["queue"] = name.into();
+    instance["reply_only"] = instance["is_put_disabled"].take();
+    Ok(table::row(Kind::Remote, &instance))
 }
 
 /// Writes the settings in which release 0.4 stored the attributes of the table `mqi`. They apply to all clients.

@@ -7,7 +7,7 @@
 //! | --- | --- |
 //! | `command`, `reply` | commands, their MQSC text, and their results |
 //! | `table` | the commands of each type of object, and the settings that their attributes change |
-//! | `execute`, [`subscriptions`] | the requests that a command makes |
+//! | `execute`, `namelist`, [`subscriptions`] | the requests that a command makes |
 //! | [`api`] | the management node |
 //!
 //! It decides no permission, and does not know PCF.
@@ -15,12 +15,13 @@
 pub mod api;
 mod command;
 mod execute;
+mod namelist;
 mod reply;
 pub mod subscriptions;
 mod table;
 
 pub use command::{Command, Filter, Operator, Verb, script};
-pub use execute::execute;
+pub use execute::{compatibility_of, execute, inquire_queue};
 pub use postroad_import::attributes::{Kind, keywords};
 pub use reply::{Error, Reply, Result, Row, Value, reason};
 pub use table::row;

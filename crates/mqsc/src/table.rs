@@ -4,7 +4,8 @@ use crate::api::text;
 use crate::command::{Command, Verb};
 use crate::reply::{Result, Row, Value, reason, refused};
 use Kind::{
-    Alias, ChannelStatus, Local, Manager, Model, Queue, QueueStatus, Remote, Subscription, Topic, TopicString,
+    Alias, ChannelStatus, Local, Manager, Model, Namelist, Queue, QueueStatus, Remote, Subscription, Topic,
+    TopicString,
 };
 use Verb::{Alter, Clear, Define, Delete, Display};
 use postroad_import::attributes::{self, Effect, Kind, is_flag};
@@ -22,6 +23,7 @@ pub(crate) const fn collection(kind: Kind) -> &'static str {
         Subscription => "subscriptions",
         ChannelStatus => "links",
         Manager => "status",
+        Namelist => "streams",
     }
 }
 
@@ -30,6 +32,7 @@ pub(crate) const fn verbs(kind: Kind) -> &'static [Verb] {
         Local => &[Display, Define, Alter, Delete, Clear],
         Alias | Remote | Model | Topic | Subscription => &[Display, Define, Alter, Delete],
         TopicString => &[Clear],
+        Namelist => &[Display, Define, Alter],
         Queue | QueueStatus | ChannelStatus | Manager => &[Display],
     }
 }

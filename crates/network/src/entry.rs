@@ -8,6 +8,7 @@ use crate::session::SessionClaim;
 use crate::wire::{Encoded, Form};
 use postroad_model::definition::{Border, Direction, LinkLimits, LinkSettings};
 use postroad_model::id::BrokerId;
+use postroad_model::settings::Advertisement;
 use std::collections::BTreeSet;
 use std::sync::{Arc, LazyLock};
 
@@ -39,7 +40,7 @@ pub enum Key {
     Channel(Name),
     /// The claim to the MQTT session with this client id.
     Session(Name),
-    /// The broker advertises the queue of this name.
+    /// The broker advertises the queue, alias, remote queue or broker alias of this name.
     Host(Name),
     /// The broker keeps publications, gives receipts and agrees on owners. Brokers of release 0.2 lack this entry.
     Capabilities,
@@ -146,8 +147,10 @@ pub enum Value {
     Link(Arc<LinkState>),
     /// For the keys of queues, topics and channels, including patterns, virtual queues and temporary destinations.
     Wanted(Wanted),
-    /// For [`Key::Host`] and [`Key::Offered`], which carry no data.
+    /// For [`Key::Offered`], and for [`Key::Host`] with the default [`Advertisement`].
     Present,
+    /// For any other [`Key::Host`].
+    Host(Encoded<Advertisement>),
     /// For [`Key::Awaited`].
     Awaited(Encoded<Awaited>),
     /// For [`Key::Capabilities`].

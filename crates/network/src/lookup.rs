@@ -3,6 +3,7 @@
 use crate::register::Subscription;
 use crate::{Awaited, Key, Network, Retains, SessionClaim, Value};
 use postroad_model::id::BrokerId;
+use postroad_model::settings::Advertisement;
 
 impl Network {
     pub(crate) fn of_others(&self, key: &Key) -> impl Iterator<Item = (BrokerId, &Value)> + use<'_> {
@@ -18,6 +19,14 @@ impl Network {
     pub fn reachable_holders(&mut self, key: &Key) -> Vec<BrokerId> {
         self.refresh();
         self.holders(key).filter(|broker| self.was_reached(*broker)).collect()
+    }
+
+    /// The instances of an advertised name. An unreadable value counts as the default, as in older releases.
+    pub fn advertisements(&self, name: &str) -> impl Iterator<Item = (BrokerId, Advertisement)> + use<'_> {
+        self.of_others(&Key::Host(name.into())).map(|(broker, value)| match value {
+            Value::Host(it) => (broker, (**it).clone()),
+            _ => (broker, Advertisement::default()),
+        })
     }
 
     /// The claims to an MQTT client id.

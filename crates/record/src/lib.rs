@@ -33,8 +33,9 @@ pub use component::{Component, StoredComponent};
 pub use dead_letter::{DeadLetter, HeaderField, HeaderValue};
 pub use event::{Extra, Feedback, StoredEvent};
 pub use fact::{
-    ClockSteps, Delegation, Fact, FactKey, FileSettings, Leftover, MqiAttributes, RawFact, RedeliveryDelay,
-    ResendBatch, STEP_MS, StoredCompatibility, SubscriptionGeneration, UserIdentity,
+    AdvertisedSettings, ClockSteps, Delegation, Fact, FactKey, FileSettings, KnownInstance, Leftover,
+    MqiAttributes, RawFact, RedeliveryDelay, ResendBatch, STEP_MS, StoredCompatibility,
+    SubscriptionGeneration, UserIdentity,
 };
 pub use fork::{Fork, ForkedStore, Replicated};
 pub use kept::{KeptJoin, KeptObject, KeptReader};

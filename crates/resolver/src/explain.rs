@@ -2,7 +2,7 @@
 
 use crate::refusals::noun;
 use crate::row::{Part, Row, Tried};
-use crate::{Ask, Intent, Object, Place, Tables, resolve};
+use crate::{Ask, Choice, Instance, Intent, Object, Place, Resolution, Sender, Tables, resolve, resolve_for};
 use postroad_model::refusal::Refusal;
 use serde::ser::SerializeMap;
 use serde::{Serialize, Serializer};
@@ -37,6 +37,12 @@ pub struct Explanation {
     pub intent: Intent,
     /// Every row that was tried, in order.
     pub steps: Vec<Step>,
+    /// The instances, if the address leads to an advertised name.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub candidates: Vec<Instance>,
+    /// The instance that the next producer gets.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub choice: Option<Choice>,
     /// Further lines from the caller, such as the state of the link behind the transmission queue.
     pub notes: Vec<String>,
     /// The result.
@@ -48,7 +54,8 @@ pub struct Explanation {
 /// delivered here. Nothing checks that when the message is sent (RPL-5).
 pub fn explain(tables: &impl Tables, ask: &Ask<'_>) -> Explanation {
     let mut log = Vec::new();
-    let mut result = resolve(tables, ask, &mut log);
+    let Resolution { place: mut result, choice } = resolve_for(tables, ask, &Sender::default(), &mut log);
+    let candidates = choice.as_ref().map(|it| tables.instances(&it.name).to_vec()).unwrap_or_default();
     let own = tables.settings().name.clone();
     if let (Intent::Reply, Ok(Place::Queue(queue))) = (ask.intent, &result) {
         let answer =
@@ -67,7 +74,7 @@ pub fn explain(tables: &impl Tables, ask: &Ask<'_>) -> Explanation {
         None => ask.queue.to_owned(),
     };
     let steps = log.into_iter().map(step).collect();
-    Explanation { address, at: own, intent: ask.intent, steps, notes: Vec::new(), result }
+    Explanation { address, at: own, intent: ask.intent, steps, candidates, choice, notes: Vec::new(), result }
 }
 
 /// The reason why a row matched or did not.
@@ -78,10 +85,12 @@ fn why(tables: &impl Tables, row: Row, name: &str) -> String {
         Row::B2 if tables.is_own(name) => "this broker".to_owned(),
         Row::B2 => format!("this broker is {}", tables.settings().name),
         Row::NoQueue => "no queue was specified".to_owned(),
-        Row::L7 => tables.host_of(name).map_or_else(
-            || "no other broker advertises this queue".to_owned(),
-            |host| format!("advertised by {host}"),
-        ),
+        Row::L7 if tables.instances(name).is_empty() => "no other broker advertises this queue".to_owned(),
+        Row::L7 | Row::AdvertisedAlias => {
+            let mut brokers: Vec<&str> = tables.instances(name).iter().map(|it| it.broker.as_str()).collect();
+            brokers.sort_unstable();
+            format!("advertised by {}", brokers.join(", "))
+        }
         Row::Object => match tables.topic_string(&name.replace("%2F", "/")) {
             Some("") => "a topic object at the root of the topic tree".to_owned(),
             Some(string) => format!("the topic object has the topic string {string}"),
@@ -164,6 +173,27 @@ impl Explanation {
             };
             writeln!(out, "  {part:<11}  {name:<width$}  {row:<11}  {why}")?;
             before = Some(step);
+        }
+        for instance in &self.candidates {
+            let state = match (instance.advertisement.is_put_disabled, instance.is_reachable) {
+                (true, _) => "put disabled",
+                (false, true) => "reachable",
+                (false, false) => "unreachable",
+            };
+            write!(
+                out,
+                "  {:<11}  {:<width$}  priority {}   {state}",
+                "instance",
+                instance.broker,
+                instance.priority()
+            )?;
+            match self.choice.as_ref().filter(|it| it.broker == instance.broker && self.result.is_ok()) {
+                Some(Choice { bind: Some(bind), .. }) => {
+                    writeln!(out, ", chosen for the next {}", bind.as_str())?
+                }
+                Some(_) => writeln!(out, ", chosen")?,
+                None => writeln!(out)?,
+            }
         }
         match &self.result {
             Ok(place) => writeln!(out, "OK {}", led_to(place, &self.at))?,

@@ -36,6 +36,7 @@
 //! **What is not in it.** Rights, capacity, and the path of a message (ARR-6): the caller checks them. Options of an address
 //! (`?priority=7`) are the sender's.
 
+mod balance;
 mod explain;
 mod refusals;
 mod row;
@@ -43,9 +44,10 @@ mod table;
 #[cfg(test)]
 mod tests;
 
+pub use balance::{Affinity, Choice, Instance, LocalUse, Sender};
 pub use explain::{Explanation, Step, explain};
 pub use row::{Log, Part, Row, Tried};
-pub use table::resolve;
+pub use table::{Resolution, resolve, resolve_for};
 
 use postroad_model::address::{Address, Kind};
 use postroad_model::definition::{
@@ -97,10 +99,10 @@ pub trait Tables {
         None
     }
 
-    /// The broker that gets the messages for a queue which other brokers advertise (RES-L7).
-    /// `None` if a local queue has the name, unless it is a transit queue.
-    fn host_of(&self, _queue: &str) -> Option<&str> {
-        None
+    /// The instances of an advertised name (RES-L7). Without `balance`, the first usable one is chosen.
+    /// Empty if a local object has the name, unless it is a transit queue or a balanced instance itself.
+    fn instances(&self, _name: &str) -> &[Instance] {
+        &[]
     }
 
     /// The name of the queue that is meant by a name with a leading `/`; else the name as written (ADR-20).
@@ -218,7 +220,10 @@ pub fn alias_used<'t>(tables: &'t impl Tables, ask: &Ask<'_>, place: &Place) -> 
     let is_its_target = match place {
         Place::Queue(_) | Place::Channel(_) => true,
         Place::Topic(_) => alias.topic_object().is_some(),
-        Place::Away { .. } => ask.broker.is_none_or(str::is_empty) && tables.object(&alias.target).is_none(),
+        Place::Away { .. } => {
+            ask.broker.is_none_or(str::is_empty)
+                && matches!(tables.object(&alias.target), None | Some(Object::Queue))
+        }
         _ => false,
     };
     (is_its_target && matches!(ask.kind, None | Some(Kind::Queue)) && !ask.named_object).then_some(alias)

@@ -16,6 +16,14 @@ fn refusal(code: Code, object: &str, text: impl FnOnce(&str) -> String) -> Refus
     Refusal::new(code, shown, text)
 }
 
+pub(crate) fn put_disabled(name: &str, broker: &str) -> Refusal {
+    refusal(Code::PutInhibited, name, |name| {
+        format!(
+            "'{name}' at broker {broker} does not accept messages: enable 'put' on an instance, then recreate the producer"
+        )
+    })
+}
+
 /// The noun for a thing with a name, as part of a sentence.
 pub(crate) fn noun(object: Object<'_>) -> &'static str {
     match object {

@@ -108,6 +108,8 @@ rows! {
     Topic = "TT-3", Queue;
     /// A filter for topics.
     Filter = "WC-1", Queue;
+    /// A broker alias that another broker advertises.
+    AdvertisedAlias = "RES-L15", Broker;
     /// The written transmission queue.
     X1 = "RES-X1", Xmitq;
     /// Nothing of the written name.

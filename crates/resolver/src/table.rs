@@ -1,5 +1,6 @@
 //! The three tables of resolution: for local names, for names with a broker, for aliases. Each is one `match`.
 
+use crate::balance::{Choice, LocalUse, Sender, choose};
 use crate::refusals as refuse;
 use crate::row::{Log, Part, Row};
 use crate::{Ask, Intent, Object, Place, Tables};
@@ -11,7 +12,7 @@ use postroad_model::name::{
     normalise_channel_name,
 };
 use postroad_model::refusal::Refusal;
-use postroad_model::settings::{ArrivalRename, Routing, UnknownKind};
+use postroad_model::settings::{ArrivalRename, BalanceSettings, Routing, UnknownKind};
 use postroad_topics::{has_wildcards, joined};
 use std::borrow::Cow;
 
@@ -20,14 +21,36 @@ use std::borrow::Cow;
 /// # Errors
 /// The refusal of the row that matched. It names the objects, and says what to do.
 pub fn resolve(tables: &impl Tables, ask: &Ask<'_>, log: &mut impl Log) -> Result<Place, Refusal> {
-    let mut resolver = Resolver { tables, ask, log };
-    if ask.intent == Intent::Reply { resolver.reply() } else { resolver.broker_part() }
+    resolve_for(tables, ask, &Sender::STEADY, log).place
+}
+
+/// The result of [`resolve_for`].
+#[derive(Debug)]
+pub struct Resolution {
+    /// The destination, or the refusal.
+    pub place: Result<Place, Refusal>,
+    /// The instance, if the address leads to an advertised name.
+    pub choice: Option<Choice>,
+}
+
+/// As [`resolve`], for a sender that takes part in load balancing.
+pub fn resolve_for(
+    tables: &impl Tables,
+    ask: &Ask<'_>,
+    sender: &Sender<'_>,
+    log: &mut impl Log,
+) -> Resolution {
+    let mut resolver = Resolver { tables, ask, log, sender: *sender, choice: None };
+    let place = if ask.intent == Intent::Reply { resolver.reply() } else { resolver.broker_part() };
+    Resolution { place, choice: resolver.choice }
 }
 
 struct Resolver<'a, T, L> {
     tables: &'a T,
     ask: &'a Ask<'a>,
     log: &'a mut L,
+    sender: Sender<'a>,
+    choice: Option<Choice>,
 }
 
 /// How table 2 was reached.
@@ -35,6 +58,8 @@ struct Resolver<'a, T, L> {
 enum Through {
     /// No broker is written, or this one.
     Name,
+    /// A broker alias without a target, which leaves the choice of an instance open (RES-B4).
+    BlankAlias,
     /// A broker alias that means this broker (RES-B5).
     BrokerAlias,
 }
@@ -91,7 +116,8 @@ impl<'t, T: Tables, L: Log> Resolver<'t, T, L> {
             }
             Some(Object::BrokerAlias(alias)) if alias.broker.is_empty() => {
                 self.decided(Row::B4, broker);
-                self.queue_part(Through::Name)
+                self.pass_alias(alias.advertise);
+                self.queue_part(Through::BlankAlias)
             }
             Some(Object::BrokerAlias(alias)) => {
                 let to = self.renamed(&alias.broker, &alias.xmitq).unwrap_or(&alias.broker);
@@ -99,6 +125,7 @@ impl<'t, T: Tables, L: Log> Resolver<'t, T, L> {
                     self.decided(Row::B5, broker);
                     return self.queue_part(Through::BrokerAlias);
                 }
+                self.bind_as(alias.balance.as_deref());
                 self.decided(Row::B6, broker);
                 self.away(queue, to, |this| this.xmitq(to, broker, &alias.xmitq))
             }
@@ -136,7 +163,15 @@ impl<'t, T: Tables, L: Log> Resolver<'t, T, L> {
         if self.ask.named_object || matches!(self.ask.kind, Some(Kind::Topic | Kind::Channel)) {
             return self.channel(name);
         }
-        match self.local_object(name) {
+        let object = self.tables.object(name);
+        let may_leave = through == Through::BlankAlias || self.ask.broker.is_none_or(str::is_empty);
+        if object.is_some()
+            && may_leave
+            && let Some(found) = self.other_instance(name)
+        {
+            return found;
+        }
+        match object {
             Some(Object::Queue) => {
                 self.decided(Row::L1, name);
                 Ok(Place::Queue(name.to_owned()))
@@ -158,17 +193,12 @@ impl<'t, T: Tables, L: Log> Resolver<'t, T, L> {
                 self.decided(Row::L10, name);
                 Err(refuse::broker_alias_for_queue(name))
             }
-            None => self.nothing(name),
+            None => self.nothing(name, may_leave),
         }
     }
 
-    /// The object of a name. A transit queue does not count where the name leads to an advertised queue.
-    fn local_object(&self, name: &str) -> Option<Object<'t>> {
-        self.tables.object(name).filter(|it| !matches!(it, Object::Queue) || self.host_of(name).is_none())
-    }
-
     /// Rows L2, L7, L13 and L14: no queue or definition has the name.
-    fn nothing(&mut self, name: &str) -> Found {
+    fn nothing(&mut self, name: &str, may_leave: bool) -> Found {
         let channel = channel_name(name);
         let has_channel = self.tables.has_channel(&channel);
         if has_channel && self.ask.kind.is_none() {
@@ -189,9 +219,8 @@ impl<'t, T: Tables, L: Log> Resolver<'t, T, L> {
         if self.ask.kind.is_none() && self.ask.intent == Intent::Get && has_wildcards(name) {
             return self.channel(name);
         }
-        if let Some(host) = self.host_of(name) {
-            self.decided(Row::L7, name);
-            return self.away(name, &host, |this| this.xmitq(&host, name, ""));
+        if may_leave && let Some(found) = self.other_instance(name) {
+            return found;
         }
         let created = is_command_queue(name) || self.tables.may_create(PolicyTarget::Queue, name);
         if created && self.ask.intent != Intent::Arrive && !name.starts_with('$') {
@@ -203,10 +232,60 @@ impl<'t, T: Tables, L: Log> Resolver<'t, T, L> {
         Err(refuse::no_queue(name, &settings.name, has_channel, self.tables.nearest(name), self.ask.intent))
     }
 
-    /// The other broker to which a client's message for a queue goes, unless its address names a broker.
-    fn host_of(&self, queue: &str) -> Option<String> {
-        let may_leave = self.ask.intent == Intent::Put && self.ask.broker.is_none_or(str::is_empty);
-        may_leave.then(|| self.tables.host_of(queue)).flatten().map(str::to_owned)
+    /// As in IBM MQ, the first definition on the path decides the binding.
+    fn bind_as(&mut self, balance: Option<&BalanceSettings>) {
+        self.sender.bind = self.sender.bind.or(balance.map(|it| it.bind));
+    }
+
+    /// A message that arrives for an advertised alias has been balanced already.
+    fn pass_alias(&mut self, is_advertised: bool) {
+        if is_advertised && self.ask.intent == Intent::Arrive {
+            self.sender.local = LocalUse::Preferred;
+        }
+    }
+
+    /// Row L7: the instance of a queue that gets the message, unless it is the local one or there is none.
+    fn other_instance(&mut self, queue: &str) -> Option<Found> {
+        let host = self.other_host(queue, false)?;
+        self.decided(Row::L7, queue);
+        Some(host.and_then(|host| self.away(queue, host, |this| this.xmitq_to_host(host, queue))))
+    }
+
+    /// Chooses among the advertised queues or broker aliases of a name; the chosen broker, if it is another one.
+    fn other_host(&mut self, name: &str, is_broker_alias: bool) -> Option<Result<&'t str, Refusal>> {
+        let tables = self.tables;
+        let instances = tables.instances(name);
+        let has_broker = self.ask.broker.is_some_and(|it| !it.is_empty());
+        let is_sent = self.ask.intent == Intent::Put || (self.ask.intent == Intent::Arrive && has_broker);
+        if instances.is_empty() || !is_sent || self.choice.is_some() {
+            return None;
+        }
+        let instances: Vec<_> =
+            instances.iter().filter(|it| it.advertisement.is_broker_alias == is_broker_alias).collect();
+        let (instance, choice) = choose(name, &instances, &tables.settings().name, &self.sender)?;
+        let is_local = tables.is_own(&instance.broker);
+        // A local alias or remote queue is only a step on the path, and its target may have instances too.
+        let is_step = is_local && tables.object(name) != Some(Object::Queue);
+        if is_step || (choice.bind.is_none() && has_broker && !is_broker_alias) {
+            return None;
+        }
+        self.choice = Some(choice);
+        if is_local {
+            None
+        } else if instance.advertisement.is_put_disabled {
+            Some(Err(refuse::put_disabled(name, &instance.broker)))
+        } else {
+            Some(Ok(&instance.broker))
+        }
+    }
+
+    /// The transmission queue to the broker of a chosen instance. A broker alias of that broker's own name may select it.
+    fn xmitq_to_host(&mut self, host: &str, by: &str) -> Result<String, Refusal> {
+        let tables = self.tables;
+        match tables.object(host) {
+            Some(Object::BrokerAlias(alias)) if alias.broker == host => self.xmitq(host, host, &alias.xmitq),
+            _ => self.xmitq(host, by, ""),
+        }
     }
 
     /// The same rows for an address that must be a channel.
@@ -274,7 +353,7 @@ impl<'t, T: Tables, L: Log> Resolver<'t, T, L> {
     /// Rows L5, L6, L11 and L12.
     fn alias(&mut self, name: &str, alias: &AliasSettings, through: Through) -> Found {
         let rename = self.tables.settings().arrival_rename;
-        if self.ask.intent == Intent::Arrive && rename == ArrivalRename::None {
+        if self.ask.intent == Intent::Arrive && rename == ArrivalRename::None && !alias.advertise {
             return self.second_rename(name, &alias.target);
         }
         let (target, kind) = match &alias.get_from {
@@ -290,10 +369,20 @@ impl<'t, T: Tables, L: Log> Resolver<'t, T, L> {
             }
             return self.topic_object(object);
         }
+        self.bind_as(alias.balance.as_deref());
+        self.pass_alias(alias.advertise);
         let object = match kind {
-            DestinationKind::Queue => self.local_object(target),
+            DestinationKind::Queue => self.tables.object(target),
             DestinationKind::Topic => None,
         };
+        let channel = channel_name(target);
+        let is_channel = object.is_none() && self.tables.has_channel(&channel);
+        if kind == DestinationKind::Queue
+            && !is_channel
+            && let Some(found) = self.other_instance(target)
+        {
+            return refuse::unless_open(name, alias, self.ask.intent).and(found);
+        }
         let place = match object {
             Some(Object::Queue) => Place::Queue(target.to_owned()),
             Some(Object::TransmissionQueue) => {
@@ -309,18 +398,13 @@ impl<'t, T: Tables, L: Log> Resolver<'t, T, L> {
                 self.decided(Row::L12, name);
                 return Err(refuse::alias_of_definition(name, target, object));
             }
+            None if is_channel => Place::Channel(channel.into_owned()),
+            None if kind == DestinationKind::Queue && is_command_queue(target) => {
+                Place::Make(Kind::Queue, target.to_owned())
+            }
             None => {
-                let channel = channel_name(target);
-                if !self.tables.has_channel(&channel) {
-                    if let Some(host) = self.host_of(target).filter(|_| kind == DestinationKind::Queue) {
-                        self.decided(Row::L7, target);
-                        refuse::unless_open(name, alias, self.ask.intent)?;
-                        return self.away(target, &host, |this| this.xmitq(&host, name, ""));
-                    }
-                    self.decided(Row::L11, name);
-                    return Err(refuse::alias_of_nothing(name, target));
-                }
-                Place::Channel(channel.into_owned())
+                self.decided(Row::L11, name);
+                return Err(refuse::alias_of_nothing(name, target));
             }
         };
         self.decided(Row::L5, name);
@@ -331,7 +415,7 @@ impl<'t, T: Tables, L: Log> Resolver<'t, T, L> {
     /// Rows L8 and L9.
     fn remote(&mut self, name: &str, remote: &RemoteSettings, through: Through) -> Found {
         let rename = self.tables.settings().arrival_rename;
-        if self.ask.intent == Intent::Arrive && rename != ArrivalRename::Any {
+        if self.ask.intent == Intent::Arrive && rename != ArrivalRename::Any && !remote.advertise {
             return self.second_rename(name, &format!("{}@{}", remote.queue, remote.broker));
         }
         let leads_here = remote.broker.is_empty() || self.tables.is_own(&remote.broker);
@@ -351,6 +435,7 @@ impl<'t, T: Tables, L: Log> Resolver<'t, T, L> {
                 _ => Err(refuse::remote_here(name, remote, true)),
             };
         }
+        self.bind_as(remote.balance.as_deref());
         self.away(&remote.queue, to, |this| this.xmitq(to, name, &remote.xmitq))
     }
 
@@ -411,6 +496,11 @@ impl<'t, T: Tables, L: Log> Resolver<'t, T, L> {
 
     /// Rows X7 to X10: nothing here is named like the broker.
     fn learned_xmitq(&mut self, broker: &str) -> Result<String, Refusal> {
+        if let Some(host) = self.other_host(broker, true) {
+            self.ruled(Row::AdvertisedAlias, broker);
+            // The message keeps the alias as its broker, so that the host resolves it.
+            return self.xmitq_to_host(host?, broker);
+        }
         let settings = self.tables.settings();
         let way = self.tables.way_to(broker).filter(|_| settings.routing == Routing::Learned);
         self.log.tried(Row::X7, broker, way.is_some());

@@ -45,7 +45,9 @@ use postroad_model::refusal::{Code, Refusal};
 use postroad_model::report::ReportOptions;
 use postroad_model::settings::{BrokerSettings, ObjectType, TopicReader};
 use postroad_record::Record;
-use postroad_resolver::{Ask, Intent, Object, Place, Tables, resolve};
+use postroad_resolver::{
+    Ask, Choice, Instance, Intent, Object, Place, Resolution, Sender, Tables, resolve, resolve_for,
+};
 use postroad_topics::below;
 use std::collections::BTreeMap;
 
@@ -194,8 +196,8 @@ impl Tables for SeenBy<'_> {
         self.state.way_to(broker)
     }
 
-    fn host_of(&self, queue: &str) -> Option<&str> {
-        self.state.host_of(queue)
+    fn instances(&self, name: &str) -> &[Instance] {
+        self.state.instances(name)
     }
 
     fn nearest(&self, name: &str) -> Option<&str> {
@@ -498,21 +500,28 @@ impl State {
     /// The thing that a user needs a right for, to use an address; `None` if the address leads nowhere, or to a temporary
     /// destination to read: that is its maker's.
     pub(crate) fn subject_of(&self, address: &Address, intent: Intent) -> Option<Subject> {
-        Some(match resolve(self, &Ask::new(address, intent), &mut ()).ok()? {
+        let Resolution { place, choice } =
+            resolve_for(self, &Ask::new(address, intent), &Sender::STEADY, &mut ());
+        Some(match place.ok()? {
             Place::Queue(name) | Place::Channel(name) if self.temporary_named(&name).is_some() => {
                 return (intent != Intent::Get).then(|| self.temporary_subject(&name, None));
             }
             Place::Away { queue, broker, .. } if replies::is_temporary(&queue) => {
                 self.temporary_subject(&queue, Some(address.broker.as_ref().unwrap_or(&broker)))
             }
-            Place::Away { xmitq, .. }
+            Place::Away { broker, xmitq, .. }
                 if self.settings.xmitq_permissions
                     && address
                         .broker
                         .as_deref()
                         .is_some_and(|it| !it.is_empty() && !Tables::is_own(self, it)) =>
             {
-                Subject::Queue(xmitq)
+                // The permission must not depend on the instance that is chosen.
+                Subject::Queue(match choice {
+                    Some(choice) if choice.name == broker => broker,
+                    Some(_) => address.name.clone(),
+                    None => xmitq,
+                })
             }
             Place::Channel(topic) | Place::Topic(topic) | Place::Make(Kind::Topic | Kind::Channel, topic) => {
                 Subject::Topic(topic)
@@ -686,8 +695,19 @@ impl Broker {
         address: &Address,
         intent: Intent,
     ) -> Result<Placed, Refusal> {
+        self.choose_place_for(conn, address, intent, &Sender::STEADY).map(|(placed, _)| placed)
+    }
+
+    /// The same for a sender that takes part in load balancing, with the chosen instance.
+    pub(crate) fn choose_place_for(
+        &mut self,
+        conn: ConnId,
+        address: &Address,
+        intent: Intent,
+        sender: &Sender<'_>,
+    ) -> Result<(Placed, Option<Choice>), Refusal> {
         let address = &*self.address_meant(conn, address);
-        self.storage.place(address, intent).map_err(|refusal| {
+        self.storage.choose_place(&Ask::new(address, intent), sender).map_err(|refusal| {
             let (state, user) = (&self.storage.state, self.user_of(conn));
             if state.person(user).is_none() {
                 return refusal;

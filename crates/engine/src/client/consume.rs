@@ -794,7 +794,8 @@ impl State {
 
     fn resolved_for(&self, store: StoreKey, address: Option<&Address>) -> Resolved {
         let mut resolved = self.resolved(store);
-        resolved.mqi = crate::topic::mq::attributes::at(self, address, &super::place::Placed::here(store));
+        resolved.mqi =
+            crate::topic::mq::attributes::at(self, address, &super::place::Placed::here(store), None);
         if let Some(object) = address.and_then(|a| a.object.as_deref()) {
             resolved.address = format!("{}::{object}", resolved.address);
         }

@@ -2,6 +2,7 @@
 
 pub(crate) mod arguments;
 mod at_sign;
+pub(crate) mod binding;
 pub(crate) mod blocking;
 pub(crate) mod bridge_positions;
 pub(crate) mod budget;

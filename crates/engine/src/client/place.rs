@@ -3,7 +3,7 @@
 
 use crate::broker::Broker;
 use crate::link::leaf;
-use crate::link::routing::{advertised, demand, plan, wildcards};
+use crate::link::routing::{advertise, advertised, demand, plan, wildcards};
 use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;
@@ -22,7 +22,10 @@ use postroad_model::settings::{BrokerSettings, ChannelSettings, QueueSettings, R
 use postroad_model::suggest::{nearest, nearest_in};
 use postroad_model::transit::{Destination, Transit};
 use postroad_record::{MadeBy, Record, StoreDefinition};
-use postroad_resolver::{Ask, Intent, Object, Place, Tables, alias_used, resolve};
+use postroad_resolver::{
+    Ask, Choice, Instance, Intent, Object, Place, Resolution, Sender, Tables, alias_used, resolve,
+    resolve_for,
+};
 use std::sync::Arc;
 
 /// Defaults of an alias, for messages that say nothing themselves (RES-L5).
@@ -70,6 +73,27 @@ impl Storage {
 
     /// As [`Self::place`], for an address in parts.
     pub(crate) fn place_asked(&mut self, ask: &Ask<'_>) -> Result<Placed, Refusal> {
+        self.place_from(ask, &Sender { bind: None, ..Sender::STEADY })
+    }
+
+    /// The place of one message of a sender.
+    pub(crate) fn place_from(&mut self, ask: &Ask<'_>, sender: &Sender<'_>) -> Result<Placed, Refusal> {
+        let (placed, choice) = self.choose_place(ask, sender)?;
+        advertised::take_turn(&mut self.state, choice.as_ref());
+        Ok(placed)
+    }
+
+    /// The place for a sender, and the chosen instance if the name is advertised. The caller takes its turn.
+    pub(crate) fn choose_place(
+        &mut self,
+        ask: &Ask<'_>,
+        sender: &Sender<'_>,
+    ) -> Result<(Placed, Option<Choice>), Refusal> {
+        let Resolution { place, choice } = resolve_for(&self.state, ask, sender, &mut ());
+        Ok((self.place_resolved(ask, place)?, choice))
+    }
+
+    fn place_resolved(&mut self, ask: &Ask<'_>, resolved: Result<Place, Refusal>) -> Result<Placed, Refusal> {
         if ask.intent != Intent::Arrive
             && ask.kind != Some(Kind::Topic)
             && topics_of_queue(ask.queue).is_some()
@@ -77,7 +101,7 @@ impl Storage {
             let text = "this queue belongs to a subscription: publish or subscribe to the subscription's topics instead";
             return Err(Refusal::new(Code::BadName, postroad_model::name::shorten(ask.queue), text));
         }
-        let place = match resolve(&self.state, ask, &mut ()) {
+        let place = match resolved {
             // Other brokers create only command queues (STR-17), but they may go on sending to one that was deleted as unused.
             Err(refusal)
                 if ask.intent == Intent::Arrive
@@ -222,7 +246,7 @@ impl Storage {
             virtual_topic::review::note_store(self, store);
             wildcards::note_queue(self, name);
         }
-        if advertised::is_advertised(&self.state.stores[store]) {
+        if advertise::is_advertised(&self.state.stores[store]) {
             demand::note_demand(self, store);
         }
         advertised::warn_if_hidden(&self.state, name);
@@ -297,8 +321,8 @@ impl Tables for State {
         self.store(*key).is_some_and(Store::is_transmission).then_some(&**queue)
     }
 
-    fn host_of(&self, queue: &str) -> Option<&str> {
-        advertised::host_of(self, queue)
+    fn instances(&self, name: &str) -> &[Instance] {
+        advertised::instances(self, name)
     }
 
     fn queue_meant<'n>(&self, written: &'n str) -> &'n str {

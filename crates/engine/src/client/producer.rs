@@ -3,10 +3,10 @@
 use crate::broker::Broker;
 use crate::client::flow_window::{self, FlowWindow};
 use crate::client::place::Placed;
-use crate::client::presence;
+use crate::client::{binding, presence};
 use crate::command::{ConnId, LinkNo, ProducerKey, ProducerTarget};
 use crate::effect::{Effect, Resolved, Step};
-use crate::link::routing::plan;
+use crate::link::routing::{advertised, plan};
 use crate::scheduler::Task;
 use crate::state::State;
 use crate::store::Store;
@@ -15,10 +15,11 @@ use crate::topic::{mq, publish, settings};
 use postroad_model::address::{Address, Options};
 use postroad_model::definition::Right;
 use postroad_model::id::{BrokerId, InflowKey, StoreKey};
+use postroad_model::message::Incoming;
 use postroad_model::name::MAX_NAME_BYTES;
 use postroad_model::refusal::{Code, Refusal};
-use postroad_model::settings::StoreType;
-use postroad_resolver::Intent;
+use postroad_model::settings::{Binding, StoreType};
+use postroad_resolver::{Affinity, Choice, Intent};
 use std::sync::Arc;
 
 /// Deliveries that a producer may have unanswered: its link credit.
@@ -43,6 +44,8 @@ pub(crate) struct Producer {
     /// The address that it was attached to, and the definitions by which that was resolved.
     address: Option<Arc<Address>>,
     placed_by: u64,
+    /// The chosen instance, if the address leads to an advertised name.
+    choice: Option<Box<Choice>>,
     /// Bytes that a long address takes besides what every link takes.
     weight: u64,
     /// Header overrides of its address (ADR-8).
@@ -98,6 +101,7 @@ impl Producer {
             placed,
             address,
             placed_by,
+            choice: None,
             weight,
             options,
             received,
@@ -189,6 +193,11 @@ impl Producer {
     }
 }
 
+/// Whether a choice holds for one message only. Such a producer's place always counts as outdated.
+fn is_unbound(choice: Option<&Choice>) -> bool {
+    choice.is_some_and(|it| matches!(it.bind, Some(Binding::Message | Binding::Group)))
+}
+
 impl Broker {
     pub(crate) fn open_producer(&mut self, conn: ConnId, link: LinkNo, target: &ProducerTarget) {
         if let Err(refusal) = self.check_budget(conn, None) {
@@ -201,30 +210,36 @@ impl Broker {
         let placed = match template.zip(address) {
             Some((settings, address)) => self
                 .check_address(conn, address, Right::Send)
-                .map(|_| self.create_from_template(conn, settings).map(Placed::here)),
+                .map(|_| (self.create_from_template(conn, settings).map(Placed::here), None)),
             None => self.producer_place(conn, target),
         };
-        let placed = match placed {
+        let (placed, choice) = match placed {
             Ok(placed) => placed,
             Err(refusal) => return self.storage.work.refuse_link(conn, link, refusal),
         };
         let store = placed.as_ref().map(|placed| placed.store);
         let envelope = placed.as_ref().and_then(|placed| placed.envelope.as_ref());
         let away = envelope.and_then(|envelope| envelope.destination.clone());
+        let is_unbound = is_unbound(choice.as_ref());
+        if !is_unbound {
+            advertised::take_turn(&mut self.storage.state, choice.as_ref());
+        }
         // The right to send to a queue of its own is asked for with the first message: JMS makes temporary queues by a producer.
-        let placed_by = self.storage.state.definitions_changed.wrapping_sub(u64::from(is_own));
+        let placed_by = self.storage.state.definitions_changed.wrapping_sub(u64::from(is_own || is_unbound));
         let is_of_bridge = self.clients.conns.get(&conn).is_some_and(|conn| conn.is_bridge());
         let announced = placed.as_ref().filter(|_| !is_own).and_then(|placed| {
             let store = self.storage.state.store(placed.store)?;
             let name = placed.topic.as_ref().map_or(&store.name, |topic| &topic.name);
             Some((!store.is_queue(), Arc::clone(name)))
         });
-        let mqi = placed.as_ref().and_then(|placed| mq::attributes::at(&self.storage.state, address, placed));
+        let mqi = placed
+            .as_ref()
+            .and_then(|placed| mq::attributes::at(&self.storage.state, address, placed, choice.as_ref()));
         let producer = self.insert_producer(|key| {
             let producer = Producer::new(key, (conn, link), placed, address);
             // A queue of its own stays its own, whatever becomes of the address.
             let address = producer.address.clone().filter(|_| !is_own);
-            Producer { placed_by, address, is_of_bridge, ..producer }
+            Producer { placed_by, address, choice: choice.map(Box::new), is_of_bridge, ..producer }
         });
         let Some((producer, credit)) = producer else { return };
         presence::note_link(self, conn, link, announced);
@@ -269,14 +284,18 @@ impl Broker {
         Some((key, credit))
     }
 
-    fn producer_place(&mut self, conn: ConnId, target: &ProducerTarget) -> Result<Option<Placed>, Refusal> {
+    fn producer_place(
+        &mut self,
+        conn: ConnId,
+        target: &ProducerTarget,
+    ) -> Result<(Option<Placed>, Option<Choice>), Refusal> {
         match target {
-            ProducerTarget::PerMessage => Ok(None),
+            ProducerTarget::PerMessage => Ok((None, None)),
             ProducerTarget::Temporary(lifetime) => {
-                Ok(self.create_temporary(conn, *lifetime).map(Placed::here))
+                Ok((self.create_temporary(conn, *lifetime).map(Placed::here), None))
             }
             ProducerTarget::NamedTemporary(asked, name) => {
-                Ok(self.create_named_temporary(conn, *asked, name)?.map(Placed::here))
+                Ok((self.create_named_temporary(conn, *asked, name)?.map(Placed::here), None))
             }
             ProducerTarget::Address(address) | ProducerTarget::Heard(address) if address.object.is_some() => {
                 let text = format!("'{address}' is a named object: publish to its channel instead");
@@ -284,25 +303,30 @@ impl Broker {
             }
             ProducerTarget::Address(address) | ProducerTarget::Heard(address) => {
                 self.check_address(conn, address, Right::Send)?;
-                let placed = self.place_for(conn, address, Intent::Put)?;
+                let sender = binding::of_client(&self.storage.state, &address.options, Affinity::None, None);
+                let (placed, choice) = self.choose_place_for(conn, address, Intent::Put, &sender)?;
                 if let Some(topic) = publish::unheard(&self.storage.state, &placed) {
                     publish::report_unheard(self, conn, &topic, matches!(target, ProducerTarget::Heard(_)))?;
                 }
-                Ok(Some(placed))
+                Ok((Some(placed), choice))
             }
         }
     }
 
-    /// Definitions have changed since the producer's address was resolved: it may mean another place now.
+    /// Resolves the producer's address again if definitions have changed, or if each message gets an instance of its own.
     #[inline]
-    pub(crate) fn place_again(&mut self, key: ProducerKey) -> Result<(), Refusal> {
+    pub(crate) fn place_again(
+        &mut self,
+        key: ProducerKey,
+        message: Option<&Incoming>,
+    ) -> Result<(), Refusal> {
         let now = self.storage.state.definitions_changed;
         let is_stale = self.clients.producers.get(key).is_some_and(|producer| producer.placed_by != now);
-        if is_stale { self.resolve_again(key) } else { Ok(()) }
+        if is_stale { self.resolve_again(key, message) } else { Ok(()) }
     }
 
     #[cold]
-    fn resolve_again(&mut self, key: ProducerKey) -> Result<(), Refusal> {
+    fn resolve_again(&mut self, key: ProducerKey, message: Option<&Incoming>) -> Result<(), Refusal> {
         let (now, producer) = (self.storage.state.definitions_changed, &self.clients.producers[key]);
         let (before, conn) = (producer.store(), producer.conn);
         let Some(address) = producer.address.clone() else {
@@ -311,8 +335,13 @@ impl Broker {
             return Ok(());
         };
         let address = settings::without_object(&self.storage.state, address, producer.placed.as_ref());
+        let bound =
+            producer.choice.as_ref().map_or(&self.storage.state.settings.name, |it| &it.broker).clone();
         self.check_address(conn, &address, Right::Send)?;
-        let placed = self.place_for(conn, &address, Intent::Put)?;
+        let sender =
+            binding::of_client(&self.storage.state, &address.options, Affinity::Bound(&bound), message);
+        let (placed, choice) = self.choose_place_for(conn, &address, Intent::Put, &sender)?;
+        advertised::take_turn(&mut self.storage.state, choice.as_ref());
         if before != Some(placed.store) {
             if let Some(store) = before.and_then(|store| self.storage.state.store_mut(store)) {
                 store.producers.remove(&key);
@@ -322,7 +351,9 @@ impl Broker {
             }
         }
         if let Some(producer) = self.clients.producers.get_mut(key) {
-            (producer.placed, producer.placed_by) = (Some(placed), now);
+            producer.placed = Some(placed);
+            producer.placed_by = now.wrapping_sub(u64::from(is_unbound(choice.as_ref())));
+            producer.choice = choice.map(Box::new);
         }
         Ok(())
     }

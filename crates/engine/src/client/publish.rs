@@ -20,7 +20,7 @@ impl Broker {
         message: Box<Incoming>,
         settled: bool,
     ) -> bool {
-        let moved = self.place_again(key);
+        let moved = self.place_again(key, Some(&message));
         let Some(producer) = self.clients.producers.get_mut(key) else { return false };
         producer.note_received();
         let (conn, link, store) = (producer.conn(), producer.link(), producer.store());

@@ -1,8 +1,10 @@
 //! Producers without an address: each message names its own. All clients of MQTT and STOMP send in this way.
 
 use crate::broker::Broker;
+use crate::client::binding;
 use crate::client::place::Placed;
 use crate::command::ConnId;
+use crate::link::routing::advertised;
 use crate::topic::settings;
 use postroad_model::address::{Address, Kind, Options};
 use postroad_model::compatibility::Behaviour;
@@ -10,7 +12,7 @@ use postroad_model::definition::Right;
 use postroad_model::message::Incoming;
 use postroad_model::name::shorten;
 use postroad_model::refusal::{Code, Refusal};
-use postroad_resolver::{Intent, Tables};
+use postroad_resolver::{Affinity, Intent, Tables};
 
 /// The topic of a connection's latest message. Its place and the user's right hold until the definitions change.
 #[derive(Debug)]
@@ -59,7 +61,11 @@ impl Broker {
         if is_first && address.kind == Some(Kind::Topic) {
             crate::topic::publish::report_dotted_twin(self, conn, &address.name);
         }
-        let (placed, options) = (self.place_for(conn, &address, Intent::Put)?, address.options);
+        let sender =
+            binding::of_client(&self.storage.state, &address.options, Affinity::Key(conn.0), Some(message));
+        let (placed, choice) = self.choose_place_for(conn, &address, Intent::Put, &sender)?;
+        advertised::take_turn(&mut self.storage.state, choice.as_ref());
+        let options = address.options;
         // Queues come and go without a change of the definitions.
         let is_channel = self.storage.state.store(placed.store).is_some_and(|store| !store.is_queue());
         if let (Some(to), Some(conn)) = (topic.filter(|_| is_channel), self.clients.conns.get_mut(&conn)) {
@@ -75,7 +81,7 @@ impl Broker {
         let state = &self.storage.state;
         address.broker.is_none()
             && state.object(&address.name).is_none()
-            && state.host_of(&address.name).is_none()
+            && advertised::host_of(state, &address.name).is_none()
             && (state.channels.contains_key(address.name.as_str())
                 || state.topics.abroad.has_filter(&address.name))
     }

@@ -129,6 +129,9 @@ fn apply_defined(storage: &mut Storage, name: String, definition: Definition, ma
         storage.state.inheritance.note_change();
         storage.wake_policies();
     }
+    if key.0.is_queue_like() {
+        super::routing::advertise::mark_dirty(storage, &key.1);
+    }
     topics::file_topic_object(storage, &key, Some(&definition));
     if let Definition::Authority(entry) = &definition {
         storage.state.access.entries.insert(&key.1, entry.clone());
@@ -153,6 +156,9 @@ fn apply_undefined(storage: &mut Storage, noun: Noun, name: String) {
     if noun == Noun::Policy {
         storage.state.inheritance.note_change();
         storage.wake_policies();
+    }
+    if key.0.is_queue_like() {
+        super::routing::advertise::mark_dirty(storage, &key.1);
     }
     topics::file_topic_object(storage, &key, None);
     if noun == Noun::Authority {

@@ -6,7 +6,7 @@ use crate::admin::{DeletedRequest, DeletedView, Response, StoreKind};
 use crate::broker::Broker;
 use crate::engine::Engine;
 use crate::link::routing::plan;
-use crate::link::routing::{advertised, demand};
+use crate::link::routing::{advertise, demand};
 use crate::manage::{definitions, views};
 use crate::scheduler::Task;
 use crate::state::State;
@@ -197,7 +197,7 @@ fn undelete(storage: &mut Storage, key: StoreKey, name: String) -> Vec<String> {
         inheriting = state.resolver().pinned(store, definition, &inheriting);
     }
     storage.record(Record::StoreAltered { store: key, definition: inheriting, made_by }, true);
-    if advertised::is_advertised(&storage.state.stores[key]) {
+    if advertise::is_advertised(&storage.state.stores[key]) {
         demand::note_demand(storage, key);
     }
     storage.join_destination_appeared();

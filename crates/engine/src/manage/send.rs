@@ -2,14 +2,14 @@
 
 use crate::admin::Response;
 use crate::broker::Broker;
-use crate::client::Conn;
+use crate::client::{Conn, binding};
 use crate::command::{Client, ConnId};
 use bytes::Bytes;
 use postroad_amqp_codec::message::write_message_annotations;
 use postroad_model::address::Address;
 use postroad_model::message::{Incoming, bad_message};
 use postroad_model::refusal::Refusal;
-use postroad_resolver::Intent;
+use postroad_resolver::{Affinity, Ask, Intent};
 
 /// No client's: the message has no publisher whose own subscriptions leave it out.
 const NOBODY: ConnId = ConnId(u64::MAX);
@@ -25,7 +25,8 @@ pub(super) fn send(
     // The server warns of such properties. Here each message has a connection of its own, and would get a line in the log.
     let mut incoming = Incoming { has_ineffective: false, ..Incoming::parse_owned(message)? };
     let before = broker.storage.state.stores.of_first_use();
-    let placed = broker.storage.place(&address, Intent::Put)?;
+    let sender = binding::of_client(&broker.storage.state, &address.options, Affinity::None, Some(&incoming));
+    let placed = broker.storage.place_from(&Ask::new(&address, Intent::Put), &sender)?;
     let (store, mut charged) = (placed.store, Ok(()));
     // A name without a kind may lead to a topic. Selectors and JMS clients read the kind from the message.
     if address.kind.is_none() && incoming.to.is_some() && !broker.storage.state.stores[store].is_queue() {

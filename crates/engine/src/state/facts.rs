@@ -2,6 +2,7 @@
 //!
 //! All three name every kind, so a new kind does not compile until each handles it.
 
+use crate::link::routing::advertise;
 use crate::manage::configure;
 use crate::state::State;
 use crate::storage::Storage;
@@ -9,8 +10,8 @@ use crate::topic::mq;
 use postroad_model::definition::Noun;
 use postroad_model::id::{BrokerId, EventId, ObjectKey};
 use postroad_record::{
-    ClockSteps, Delegation, Fact, FactKey, FileSettings, Leftover, Place, RawFact, RedeliveryDelay,
-    ResendBatch, StoredCompatibility, SubscriptionGeneration, UserIdentity,
+    ClockSteps, Delegation, Fact, FactKey, FileSettings, KnownInstance, Leftover, Place, RawFact,
+    RedeliveryDelay, ResendBatch, StoredCompatibility, SubscriptionGeneration, UserIdentity,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -26,6 +27,7 @@ pub(crate) struct Facts {
     pub(crate) file_users: Vec<String>,
     pub(crate) disowned: BTreeMap<String, SubscriptionGeneration>,
     pub(crate) resends: BTreeMap<Arc<str>, Vec<ResendBatch>>,
+    pub(crate) instances: BTreeMap<String, Vec<KnownInstance>>,
     pub(crate) refused_peers: BTreeMap<String, String>,
     pub(crate) replaced: BTreeSet<BrokerId>,
     pub(crate) is_rebuilt: bool,
@@ -60,6 +62,10 @@ impl Storage {
             Fact::Disowned { subscription, generation } => put(&mut facts.disowned, subscription, generation),
             Fact::Resends { queue, batches } => {
                 put(&mut facts.resends, queue.into(), (!batches.is_empty()).then_some(batches));
+            }
+            Fact::Advertised { name, settings } => advertise::apply(&mut self.state, &name, settings),
+            Fact::Instances { name, instances } => {
+                put(&mut facts.instances, name, (!instances.is_empty()).then_some(instances));
             }
             Fact::RefusedPeer { link, peer } => put(&mut facts.refused_peers, link, peer),
             Fact::Replaced { broker, holds } => include(&mut facts.replaced, broker, holds),
@@ -104,6 +110,7 @@ impl Facts {
             file_users,
             disowned,
             resends,
+            instances,
             refused_peers,
             replaced,
             is_rebuilt,
@@ -133,6 +140,9 @@ impl Facts {
         }
         for (queue, batches) in resends {
             visit(Fact::Resends { queue: queue.to_string(), batches: batches.clone() });
+        }
+        for (name, instances) in instances {
+            visit(Fact::Instances { name: name.clone(), instances: instances.clone() });
         }
         for (link, peer) in refused_peers {
             visit(Fact::RefusedPeer { link: link.clone(), peer: Some(peer.clone()) });
@@ -200,6 +210,8 @@ fn survives_salvage(state: &State, fact: &Fact, lost_state: bool) -> bool {
         | Fact::HubFilter { .. }
         | Fact::HomeResolved { .. }
         | Fact::MqiAttributes(_)
+        | Fact::Advertised { .. }
+        | Fact::Instances { .. }
         | Fact::Delayed { .. }
         | Fact::Unknown(_) => true,
     }

@@ -69,8 +69,8 @@ fn dropped_by_salvage(facts: &[Fact], is_lost: impl Fn(&Record) -> bool) -> Vec<
 fn a_checkpoint_has_each_fact_until_it_is_removed() {
     for fact in every_kind() {
         assert!(facts_in(checkpoint_after(std::slice::from_ref(&fact))).contains(&fact), "{fact:?}");
-        // MQI attributes end with their definition.
-        if !matches!(fact, Fact::MqiAttributes(_)) {
+        // These end with their definition.
+        if !matches!(fact, Fact::MqiAttributes(_) | Fact::Advertised { .. }) {
             let history = [fact.clone(), RawFact::from(fact).removal().unwrap()];
             assert!(
                 facts_in(checkpoint_after(&history)).iter().all(|it| !history.contains(it)),

@@ -111,7 +111,8 @@ impl<'a> Coordinator<'a> {
         settled: bool,
         txn: TxnNo,
     ) {
-        self.enlist_send(key, tag, settled, txn, |this, conn, placed, options| {
+        let moved = self.engine.broker.place_again(key, Some(&message));
+        self.enlist_send(key, tag, settled, txn, moved, |this, conn, placed, options| {
             this.put(conn, txn, placed, options, message, !settled)
         });
     }
@@ -123,9 +124,9 @@ impl<'a> Coordinator<'a> {
         tag: u64,
         settled: bool,
         txn: TxnNo,
+        moved: Result<(), Refusal>,
         put: impl FnOnce(&mut Self, ConnId, Option<Placed>, Options) -> Result<(), Refusal>,
     ) {
-        let moved = self.engine.broker.place_again(key);
         let Some(producer) = self.engine.broker.clients.producers.get_mut(key) else {
             return self.sent_too_late(key, txn);
         };
@@ -156,7 +157,8 @@ impl<'a> Coordinator<'a> {
         let CompositeSend { producer: key, tag, copies, skips_deleted_temporaries, number, settled, txn } =
             send;
         if let Some(txn) = txn {
-            return self.enlist_send(key, tag, settled, txn, |this, conn, _, _| {
+            let moved = self.engine.broker.place_again(key, None);
+            return self.enlist_send(key, tag, settled, txn, moved, |this, conn, _, _| {
                 this.put_copies(conn, txn, copies, skips_deleted_temporaries)
             });
         }

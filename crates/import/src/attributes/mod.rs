@@ -38,10 +38,12 @@ pub enum Kind {
     ChannelStatus,
     /// `QMGR`: the broker.
     Manager,
+    /// `NAMELIST`: the list of streams.
+    Namelist,
 }
 
 /// Each type with its keyword and the short form of that, in the order of [`Kind`].
-const KINDS: [(Kind, &str, &str); 11] = [
+const KINDS: [(Kind, &str, &str); 12] = [
     (Kind::Local, "QLOCAL", "QL"),
     (Kind::Alias, "QALIAS", "QA"),
     (Kind::Remote, "QREMOTE", "QR"),
@@ -53,6 +55,7 @@ const KINDS: [(Kind, &str, &str); 11] = [
     (Kind::Subscription, "SUB", "SUB"),
     (Kind::ChannelStatus, "CHSTATUS", "CHS"),
     (Kind::Manager, "QMGR", "QMGR"),
+    (Kind::Namelist, "NAMELIST", "NL"),
 ];
 
 impl Kind {

@@ -9,6 +9,7 @@ use postroad_model::fields::unit::{duration_ms, size_bytes};
 use serde_json::Value as Json;
 
 const QUEUES: &[Kind] = &Kind::QUEUES;
+const SHARED: &[Kind] = &[Local, Alias, Remote];
 const STORES: &[Kind] = &[Local, Model];
 const COUNTED: &[Kind] = &[Local, QueueStatus];
 const ALL: &[Kind] = &[Local, Alias, Remote, Model, Topic, Subscription, Manager];
@@ -34,7 +35,7 @@ const LINK_STATES: super::Words = &[
 
 const NO_EVENTS: &str = "event messages are not supported: use the log and the metrics";
 const ALWAYS_COUNTED: &str = "statistics are always collected: see 'postroad status' and the metrics";
-const EQUAL_INSTANCES: &str = "all instances of a cluster queue have the same rank and priority";
+const EQUAL_INSTANCES: &str = "all instances of a cluster queue have the same rank: use CLWLPRTY";
 const NEEDS_MEMBERS: &str =
     "the object is visible to other cluster members only if their import includes this script with --member";
 const DEAD_LETTER: &str = "a publication that a subscriber's queue can't accept becomes a dead letter; the publisher is not affected";
@@ -110,12 +111,17 @@ fn set_cluster(value: &str, patch: &mut Json) -> Result<(), String> {
     // `CLUSNL` may have come first.
     let is_advertised = !value.is_empty() || patch["advertise"] == true;
     put(patch, "advertise", is_advertised);
+    if !value.is_empty() {
+        put(patch, "balance.pools", vec![value]);
+    }
     Ok(())
 }
 
 fn set_cluster_list(value: &str, patch: &mut Json) -> Result<(), String> {
     if !value.is_empty() {
         put(patch, "advertise", true);
+        // Only the importer knows the names in the list.
+        put(patch, "balance.pools", Json::Array(Vec::new()));
     }
     Ok(())
 }
@@ -187,10 +193,12 @@ pub(super) const SHOWN: &[Attribute] = &[
     Attribute("CAPEXPRY", STORES, Converted("expiry_max", |it| expiry(&it["expiry_max"], "NOLIMIT"), |value, patch| set_expiry("expiry_max", value, patch))),
     Attribute("CAPEXPRY", &[Topic], Converted("max_expiry", |it| expiry(&it["max_expiry"], "ASPARENT"), |value, patch| set_expiry("max_expiry", value, patch))),
     Attribute("NPMCLASS", STORES, Differs("NORMAL", "non-persistent messages do not survive a restart: send them as persistent")),
-    Attribute("CLUSTER", &[Local], Converted("advertise", |it| Value::Text(text(&it["mqi"]["cluster"]).to_owned()), set_cluster)),
-    Attribute("CLUSTER", &[Alias, Remote, Topic], Differs("", NEEDS_MEMBERS)),
-    Attribute("DEFBIND", QUEUES, Ineffective("OPEN", "messages are balanced across instances only if the whole cluster is imported")),
-    Attribute("CLWLPRTY CLWLRANK", &[Local, Alias, Remote], Differs("0", EQUAL_INSTANCES)),
+    Attribute("CLUSTER", SHARED, Converted("advertise", |it| Value::Text(text(&it["mqi"]["cluster"]).to_owned()), set_cluster)),
+    Attribute("CLUSTER", &[Topic], Differs("", NEEDS_MEMBERS)),
+    Attribute("DEFBIND", SHARED, Words("balance.bind", &[("OPEN", "\"producer\""), ("NOTFIXED", "\"message\""), ("GROUP", "\"group\"")])),
+    Attribute("DEFBIND", &[Model], Ineffective("OPEN", "a model queue can't be in a cluster")),
+    Attribute("CLWLPRTY", SHARED, Number("balance.priority", 0, 9)),
+    Attribute("CLWLRANK", SHARED, Differs("0", EQUAL_INSTANCES)),
     Attribute("DEFTYPE", &[Local], State(|it| Value::Word(if text(&it["name"]).starts_with("$tmp.") { "TEMPDYN" } else { "PREDEFINED" }))),
     Attribute("DEFTYPE", &[Model], Differs("TEMPDYN", "a dynamic queue is deleted when its connection closes")),
     Attribute("DEFPRESP", QUEUES, Ineffective("SYNC", "a put is asynchronous only with MQPMO_ASYNC_RESPONSE")),
@@ -260,10 +268,10 @@ pub(super) const UNSHOWN: &[Attribute] = &[
     Attribute("CUSTOM", STORES, Converted("expiry_max", count, |value, patch| set_custom("expiry_max", value, patch))),
     Attribute("CUSTOM", &[Topic], Converted("max_expiry", count, |value, patch| set_custom("max_expiry", value, patch))),
     Attribute("CUSTOM", &[Alias, Remote, Manager], Fixed("", "not supported for this object type")),
-    Attribute("CLUSNL", &[Local], Converted("advertise", count, set_cluster_list)),
-    Attribute("CLUSNL", &[Alias, Remote], Differs("", NEEDS_MEMBERS)),
+    Attribute("CLUSNL", SHARED, Converted("advertise", count, set_cluster_list)),
     Attribute("CLUSTER CLUSNL", &[Model], Fixed("", "a model queue can't be in a cluster")),
-    Attribute("CLWLUSEQ", &[Local, Manager], Differs("QMGR LOCAL", "consumers on the local queue instance always have priority")),
+    Attribute("CLWLUSEQ", &[Local], Words("balance.prefer_local", &[("QMGR", "true"), ("LOCAL", "true"), ("ANY", "false")])),
+    Attribute("CLWLUSEQ", &[Manager], Differs("LOCAL", "it applies to the imported queues: give later ones their own CLWLUSEQ")),
     Attribute("TYPE QTYPE SCOPE CLCHNAME IMGRCOVQ INDXTYPE STGCLASS TPIPE PAGESET", QUEUES, Ignored),
     Attribute("MAXFSIZE", STORES, Fixed("DEFAULT", "limit the size of the queue with max_bytes")),
     Attribute("STREAMQ", STORES, Fixed("", "streaming queues are not supported: send to a channel, and join it to both queues")),

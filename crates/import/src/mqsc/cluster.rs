@@ -1,21 +1,19 @@
 //! The members of a cluster as linked brokers (IMP-11).
 //!
 //! Every two members get a link, as IBM MQ creates channels between them, so no member depends on a third. A link carries on demand
-//! only the cluster's topics and the queues whose messages are spread over instances. Each member's import has all scripts, so both
+//! only the cluster's topics: the resolver addresses the messages for its queues. Each member's import has all scripts, so both
 //! ends of a link come to the same result.
 
 use super::channels::{USUAL_PORT, addresses, first_address, link_auth};
-use super::objects::{Object, Objects, settings_of};
+use super::objects::{Object, Objects};
+use super::workload::Workload;
 use super::{Importer, STREAMS, rights, script};
 use crate::account::{Accountant, Subject};
-use crate::attributes::{self, Kind};
 use crate::document::{DISABLED_FOR_TLS, Head};
 use crate::{Fate, Fault};
 use postroad_model::definition::{
-    AuthoritySettings, BASE_TOPIC, DestinationKind, DestinationPattern, Initiate, LinkRights, LinkSettings,
-    RemoteSettings, Right,
+    BASE_TOPIC, DestinationKind, DestinationPattern, Initiate, LinkRights, LinkSettings,
 };
-use postroad_model::settings::QueueSettings;
 use postroad_topics::{below, level_of};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,8 +21,10 @@ use std::collections::{BTreeMap, BTreeSet};
 struct Member {
     /// Its cluster receiver for each cluster.
     receivers: BTreeMap<String, Object>,
-    /// Its queues of all kinds, each with its clusters.
-    queues: BTreeMap<String, (Object, BTreeSet<String>)>,
+    /// The `CONNAME` of each of its cluster senders.
+    senders: BTreeMap<String, String>,
+    /// The names of its queues of all kinds, each with its clusters.
+    queues: BTreeMap<String, BTreeSet<String>>,
     /// Its topic objects, each with its clusters.
     topics: BTreeMap<String, (Object, BTreeSet<String>)>,
     /// The names of its streams.
@@ -35,29 +35,26 @@ struct Member {
 
 impl Member {
     fn of(objects: &[Object]) -> Self {
-        let lists: BTreeMap<&str, &str> = objects
-            .iter()
-            .filter(|it| it.kind == "NAMELIST")
-            .map(|it| (it.name.as_str(), it.text("NAMES")))
-            .collect();
+        let workload = Workload::read(objects);
+        let list = objects.iter().find(|it| it.kind == "NAMELIST" && it.name == STREAMS);
         let streams =
-            rights::items(lists.get(STREAMS).unwrap_or(&"")).filter(|it| !it.starts_with("SYSTEM."));
+            rights::items(list.map_or("", |it| it.text("NAMES"))).filter(|it| !it.starts_with("SYSTEM."));
         let mut member = Self { streams: streams.map(str::to_owned).collect(), ..Self::default() };
         for object in objects {
-            let listed = lists.get(object.text("CLUSNL")).copied().unwrap_or_default();
-            let clusters =
-                rights::items(object.text("CLUSTER")).chain(rights::items(listed)).map(str::to_owned);
+            let clusters = workload.clusters_of(object).into_iter();
             match object.kind {
                 "CHANNEL" if object.text("CHLTYPE") == "CLUSRCVR" => {
                     member.receivers.extend(clusters.map(|cluster| (cluster, object.clone())));
+                }
+                "CHANNEL" if object.text("CHLTYPE") == "CLUSSDR" => {
+                    member.senders.insert(object.name.clone(), object.text("CONNAME").to_owned());
                 }
                 "QMGR" => object.text("PARENT").trim().clone_into(&mut member.parent),
                 "TOPIC" if object.name == BASE_TOPIC || !object.name.starts_with("SYSTEM.") => {
                     member.topics.insert(object.name.clone(), (object.clone(), clusters.collect()));
                 }
-                "QLOCAL" | "QALIAS" | "QREMOTE" | "QMODEL" => {
-                    let clusters = clusters.filter(|_| !object.is_transmission()).collect();
-                    member.queues.insert(object.name.clone(), (object.clone(), clusters));
+                "QLOCAL" | "QALIAS" | "QREMOTE" if !object.is_transmission() => {
+                    member.queues.insert(object.name.clone(), clusters.collect());
                 }
                 _ => {}
             }
@@ -66,40 +63,11 @@ impl Member {
     }
 }
 
-/// A cluster queue at one member.
-#[derive(Clone, Copy)]
-struct Instance<'c> {
-    member: &'c str,
-    queue: &'c Object,
-}
-
-impl Instance<'_> {
-    /// Whether it is an alias of a queue manager.
-    fn is_alias(self) -> bool {
-        self.queue.kind == "QREMOTE" && self.queue.text("RNAME").is_empty()
-    }
-}
-
-/// Whether messages are forwarded on demand to the consumers of all instances. `DEFBIND(OPEN)` promises one instance for each
-/// handle, and a trigger needs its messages before there is a consumer.
-fn is_spread(instances: &[Instance<'_>]) -> bool {
-    let allows = |queue: &Object| {
-        queue.kind == "QLOCAL"
-            && matches!(queue.text("DEFBIND"), "NOTFIXED" | "GROUP")
-            && !queue.has("TRIGGER")
-    };
-    instances.len() > 1 && instances.iter().all(|it| allows(it.queue))
-}
-
 /// All members by their names, with the queue manager that is imported. Without `--member` there are none.
 #[derive(Default)]
 pub(super) struct Cluster {
     own: String,
     members: BTreeMap<String, Member>,
-    /// The queues whose messages are spread, each with its cluster.
-    spread: BTreeSet<(String, String)>,
-    /// The queue manager aliases of other members, each with the member that gets its messages.
-    aliases: Vec<(String, String)>,
 }
 
 impl Cluster {
@@ -129,37 +97,13 @@ impl Cluster {
                 return Err(fault(format!("another script also defines '{name}'")));
             }
         }
-        let mut cluster = Self { own: own.to_owned(), members, ..Self::default() };
-        let spread = cluster.instances().into_iter().filter(|(_, instances)| is_spread(instances));
-        cluster.spread = spread.map(|((queue, cluster), _)| (queue.to_owned(), cluster.to_owned())).collect();
-        Ok(cluster)
-    }
-
-    /// The instances that take messages, by queue and cluster, in the clusters of the own queue manager.
-    fn instances(&self) -> BTreeMap<(&str, &str), Vec<Instance<'_>>> {
-        let mut all = BTreeMap::<_, Vec<_>>::new();
-        for (name, member) in &self.members {
-            for (queue, clusters) in
-                member.queues.values().filter(|(queue, _)| queue.text("PUT") != "DISABLED")
-            {
-                for cluster in self.shared_with(member).filter(|cluster| clusters.contains(*cluster)) {
-                    all.entry((queue.name.as_str(), cluster))
-                        .or_default()
-                        .push(Instance { member: name, queue });
-                }
-            }
-        }
-        all
+        Ok(Self { own: own.to_owned(), members })
     }
 
     /// The clusters of which the own queue manager and another one are members.
     fn shared_with<'c>(&'c self, other: &'c Member) -> impl Iterator<Item = &'c str> {
         let own = self.members.get(&self.own).into_iter().flat_map(|own| own.receivers.keys());
         own.filter(|cluster| other.receivers.contains_key(*cluster)).map(String::as_str)
-    }
-
-    fn spreads(&self, queue: &str) -> bool {
-        self.spread.range((queue.to_owned(), String::new())..).next().is_some_and(|(name, _)| name == queue)
     }
 
     /// The own first cluster receiver. Entries about the objects of other members stand at its line.
@@ -172,10 +116,10 @@ impl Cluster {
         self.members.get(name).is_some_and(|other| self.shared_with(other).next().is_some())
     }
 
-    /// Whether an own topic or queue is in a cluster that has another member.
+    /// Whether an own topic is in a cluster that has another member.
     fn shares(&self, object: &Object) -> bool {
         let Some(own) = self.members.get(&self.own) else { return false };
-        let defined = if object.kind == "TOPIC" { &own.topics } else { &own.queues }.get(&object.name);
+        let defined = own.topics.get(&object.name);
         let others = self.members.iter().filter(|(name, _)| **name != self.own);
         others
             .flat_map(|(_, other)| self.shared_with(other))
@@ -265,7 +209,17 @@ impl Cluster {
         receivers.any(|it| it.name == sender.name || (address.is_some() && first_address(it) == address))
     }
 
-    /// The link to another member, and its name; `None` if they share no cluster. The member whose name is first connects.
+    /// The `CONNAME` of a cluster receiver. If that is blank, a sender of its name may have it.
+    fn connection_name<'c>(&'c self, receiver: &'c Object) -> Option<&'c str> {
+        let senders = self.members.values().filter_map(|member| member.senders.get(&receiver.name));
+        [receiver.text("CONNAME")]
+            .into_iter()
+            .chain(senders.map(String::as_str))
+            .find(|it| !it.trim().is_empty())
+    }
+
+    /// The link to another member, and its name; `None` if they share no cluster. The member whose name is first connects, unless
+    /// only its own address is known.
     fn link_to(&self, name: &str, other: &Member) -> Option<(String, LinkSettings)> {
         let own = self.members.get(&self.own)?;
         let shared: Vec<&str> = self.shared_with(other).collect();
@@ -276,96 +230,60 @@ impl Cluster {
                 .and_then(|it| member.receivers.get(*it))
                 .is_some_and(|it| !it.text("SSLCIPH").is_empty())
         };
-        let is_private = |member: &Member, queue: &str, cluster: &str| {
-            member.queues.get(queue).is_some_and(|(_, clusters)| !clusters.contains(cluster))
-        };
-        let queues = self.spread.iter().filter(|(queue, cluster)| {
-            shared.contains(&cluster.as_str())
-                && !is_private(own, queue, cluster)
-                && !is_private(other, queue, cluster)
-        });
         let is_hierarchy = own.parent == name || other.parent == self.own;
         let topics =
             self.topics(other).map(|(_, topic)| topic.text("TOPICSTR")).chain(is_hierarchy.then_some(""));
         let filters =
             topics.map(|topic| if topic.is_empty() { "#".to_owned() } else { format!("{topic}/#") });
         let filters = filters.chain(self.streams(other).map(|(.., filter)| filter));
-        let include: BTreeSet<_> = queues
-            .map(|(queue, _)| DestinationPattern::queue(queue))
-            .chain(filters.map(|filter| DestinationPattern::topic(&filter)))
-            .collect();
+        let include: BTreeSet<_> = filters.map(|filter| DestinationPattern::topic(&filter)).collect();
         let mut link = LinkSettings {
             to: name.to_owned(),
             include: include.into_iter().collect(),
             ..LinkSettings::default()
         };
-        link.xmitq
-            .extend(self.aliases.iter().filter(|(_, member)| member == name).map(|(alias, _)| alias.clone()));
-        if !link.xmitq.is_empty() {
-            link.xmitq.insert(0, name.to_owned());
-        }
         if link.include.is_empty() {
             link.exclude = vec![DestinationPattern::queue(">"), DestinationPattern::topic("#")];
+        } else if !is_hierarchy {
+            let is_shared = |root: &str| {
+                let mut shared = self.topics(other).map(|(_, topic)| topic.text("TOPICSTR"));
+                shared.any(|topic| topic.is_empty() || below(topic, root).or(below(root, topic)).is_some())
+            };
+            let private = own.streams.iter().filter(|stream| !is_shared(self.root_of(own, stream)));
+            link.exclude = private
+                .map(|stream| DestinationPattern::topic(&format!("$stream/{}", level_of(stream))))
+                .collect();
         }
-        if self.own.as_str() > name {
+        let own_address = self.connection_name(own.receivers.get(*shared.first()?)?);
+        let peer_address = self.connection_name(receiver);
+        if (own_address.is_some(), self.own.as_str()) > (peer_address.is_some(), name) {
             let link = LinkSettings { initiate: Initiate::Never, enabled: !has_tls(own), ..link };
             return Some((format!("cluster.{name}.{}", self.own), link));
         }
-        let address =
-            addresses(receiver.text("CONNAME"), if has_tls(other) { "amqps" } else { "amqp" }, USUAL_PORT);
+        let address = addresses(
+            peer_address.unwrap_or_default(),
+            if has_tls(other) { "amqps" } else { "amqp" },
+            USUAL_PORT,
+        );
         let link = LinkSettings { address, auth: Some(link_auth()), enabled: !has_tls(other), ..link };
         Some((format!("cluster.{}.{name}", self.own), link))
     }
 }
 
 impl Importer {
-    /// Takes the cluster attributes of a local queue; whether it is advertised.
-    pub(super) fn cluster_queue(&mut self, object: &mut Object) -> bool {
-        let is_open = object.text("PUT") != "DISABLED" && object.text("MAXDEPTH") != "0";
-        let note = match self.cluster.spreads(&object.name) {
-            _ if !is_open => {
-                "the queue is not advertised, because PUT is disabled or MAXDEPTH is 0: set advertise = true when you enable the queue"
+    /// Takes the cluster attributes of a topic, if the other members' imports have this script.
+    pub(super) fn cluster_topic(&mut self, object: &mut Object) {
+        if self.cluster.shares(object) {
+            let note = "the topic object is defined on each imported member; its topics are forwarded over the links";
+            for keyword in ["CLUSTER", "CLUSNL"] {
+                self.value(object, keyword, Fate::Changed, note);
             }
-            true => {
-                "messages are balanced across the queue instances that have consumers; without consumers, they wait at the sending broker"
-            }
-            false => {
-                "mapped to advertise: linked brokers with use_advertised can address the queue by name, but each sends to only one \
-                 instance. For load balancing, import with --member, and use DEFBIND(NOTFIXED) and no trigger on all instances"
-            }
-        };
-        let named = ["CLUSTER", "CLUSNL"].map(|keyword| self.value(object, keyword, Fate::Changed, note));
-        let is_shared = named.iter().any(Option::is_some);
-        if is_shared {
-            self.value(object, "DEFBIND", Fate::Changed, note);
-        }
-        is_shared && is_open
-    }
-
-    /// Takes the cluster attributes of an alias, a remote queue or a topic, if the other members' imports have this script.
-    pub(super) fn shared_definition(&mut self, object: &mut Object) {
-        let is_closed = object.text("PUT") == "DISABLED";
-        let note = match object.kind {
-            _ if !self.cluster.shares(object) => return,
-            _ if is_closed => {
-                "the queue is not defined on other members, because PUT is disabled: import them again after enabling PUT"
-            }
-            "TOPIC" => {
-                "the topic object is defined on each imported member; its topics are forwarded over the links"
-            }
-            "QREMOTE" if object.text("RNAME").is_empty() => {
-                "mapped to a transmission queue of this name on each other member, routed to one instance"
-            }
-            _ => "mapped to a [[remote]] on each other member, pointing to one instance",
-        };
-        for keyword in ["CLUSTER", "CLUSNL"] {
-            self.value(object, keyword, if is_closed { Fate::Missing } else { Fate::Changed }, note);
         }
     }
 
-    /// Defines the streams and cluster queues of other members, unless the own script has their names.
+    /// Defines the streams of other members, and notes the names of their cluster queues for subscriptions and authority records.
     pub(super) fn foreign_objects(&mut self) {
-        let mut cluster = std::mem::take(&mut self.cluster);
+        let cluster = std::mem::take(&mut self.cluster);
         // A queue manager without a cluster receiver is not a member, so it is imported as if there were none.
         let (Some(own), Some(receiver)) = (cluster.members.get(&cluster.own), cluster.receiver()) else {
             return;
@@ -386,31 +304,13 @@ impl Importer {
                 self.subject(receiver, Fate::Missing, &format!("the cluster's stream '{name}': {why}"));
             }
         }
-        let mut by_name = BTreeMap::<_, Vec<_>>::new();
-        for ((queue, _), instances) in cluster.instances() {
-            by_name.entry(queue).or_default().extend(instances);
-        }
-        // The transmission queue of a member has its name already.
-        by_name.retain(|name, it| {
-            !(self.queues.contains_key(*name) || (it[0].is_alias() && cluster.has_peer(name)))
-        });
-        let mut aliases = Vec::new();
-        for (queue, instances) in by_name {
-            self.queues.insert(queue.to_owned(), if cluster.spreads(queue) { "QLOCAL" } else { "QREMOTE" });
-            if let Err(why) = self.foreign_queue(&instances, cluster.spreads(queue)) {
-                self.subject(receiver, Fate::Missing, &format!("the cluster queue '{queue}': {why}"));
-            } else if instances[0].is_alias() {
-                aliases.push((queue.to_owned(), instances[0].member.to_owned()));
-            } else if cluster.spreads(queue) {
-                self.stand_ins.insert(queue.to_owned());
-                let note = format!(
-                    "the queue '{queue}' only forwards messages to the cluster queue's instances: imported ACL entries do not grant \
-                     'receive' or 'browse' on it"
-                );
-                self.subject(receiver, Fate::Changed, &note);
+        for member in cluster.members.values() {
+            for (queue, clusters) in &member.queues {
+                if cluster.shared_with(member).any(|it| clusters.contains(it)) {
+                    self.queues.entry(queue.clone()).or_insert("QCLUSTER");
+                }
             }
         }
-        cluster.aliases = aliases;
         self.cluster = cluster;
     }
 
@@ -443,46 +343,10 @@ impl Importer {
             link.rights = LinkRights::Granted;
         }
         let note = format!(
-            "'{}' has only the permissions that an [[authority]] grants to {who}: those of the channel's user (if there is only one) \
-             and 'receive' on load-balanced queues. Also grant 'receive' on the cluster's topics",
+            "'{}' has only the permissions that an [[authority]] grants to {who}: those of the channel's user (if there is only one). \
+             Also grant 'receive' on the cluster's topics",
             link.to
         );
         self.subject(receiver, Fate::Changed, &note);
-        for spread in link.include.iter().filter(|it| it.kind == DestinationKind::Queue) {
-            let (who, queue, allow) = (who.clone(), spread.pattern.clone(), vec![Right::Receive]);
-            if self.forwarded_to.insert((who.clone(), queue.clone()))
-                && let Err(why) =
-                    self.out.authority(&AuthoritySettings { who, queue, allow, ..Default::default() })
-            {
-                self.subject(receiver, Fate::Missing, &why);
-            }
-        }
-    }
-
-    /// Defines the name by which applications here send to a cluster queue of other members, with its defaults.
-    fn foreign_queue(&mut self, instances: &[Instance<'_>], is_spread: bool) -> Result<(), String> {
-        let Some(&first @ Instance { member, queue }) = instances.first() else { return Ok(()) };
-        let mut patch = queue.defaults();
-        for keyword in ["DEFPSIST", "DEFPRTY", "MAXMSGL", "MSGDLVSQ"].into_iter().filter(|it| queue.has(it)) {
-            attributes::apply(Kind::Local, false, (keyword, queue.text(keyword)), &mut patch);
-        }
-        if queue.kind == "QLOCAL" && !is_spread && instances.iter().any(|it| it.member != member) {
-            // This setting makes the remote queue fail over to another advertised instance (RES-L7).
-            patch["mqi"]["cluster"] = [queue.text("CLUSTER"), queue.text("CLUSNL")].concat().trim().into();
-        }
-        let settings: QueueSettings =
-            settings_of(patch).map_err(|_| "its definition has invalid attributes")?;
-        let defined = if is_spread || first.is_alias() {
-            // The messages for an alias keep its name, so that its member resolves it.
-            let waiting = QueueSettings { capacity: 0, transmission: !is_spread, ..settings };
-            self.out.define(Head::Queue, &queue.name, &waiting, &QueueSettings::default())
-        } else {
-            let (name, broker) = (queue.name.clone(), member.to_owned());
-            let remote =
-                RemoteSettings { queue: name, broker, mqi: settings.mqi, ..RemoteSettings::default() };
-            self.out.define(Head::Remote, &queue.name, &remote, &RemoteSettings::default())
-        };
-        defined.map_err(|refusal| refusal.message)?.comment("A cluster queue hosted by other members.");
-        Ok(())
     }
 }

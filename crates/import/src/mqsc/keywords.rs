@@ -33,7 +33,7 @@ const EVERYWHERE: &[Known] = &[
         &["CLWLPRTY", "CLWLRANK", "CLWLWGHT"],
         &["0", "50"],
         Fate::Missing,
-        "ranks, priorities and weights are not supported",
+        "ranks, priorities and weights are not supported for channels",
     ),
 ];
 

@@ -14,6 +14,7 @@ mod script;
 mod topics;
 mod triggers;
 mod users;
+mod workload;
 
 use crate::account::{Accountant, Subject};
 use crate::attributes::{self, Effect, Kind};
@@ -21,7 +22,7 @@ use crate::document::{Document, Head};
 use crate::{Fate, Fault, Imported, Options};
 use keywords::Known;
 use objects::{Attribute, Object, Objects, note};
-use postroad_model::definition::BASE_TOPIC;
+use postroad_model::definition::{BASE_TOPIC, DEFAULT_STREAM, DEFAULT_SUBPOINT};
 use postroad_model::fields::Settings;
 use serde_json::Value as Json;
 use std::collections::{BTreeMap, BTreeSet};
@@ -116,6 +117,7 @@ pub(super) fn import(text: &str, options: &Options) -> Result<Imported, Fault> {
     let mut importer =
         Importer { accountant, started, rules, cluster, hierarchy, directory, ..Importer::default() };
     importer.users.adopts_login = directory::adopts_login(&objects);
+    importer.workload = workload::Workload::read(&objects);
     importer.objects(objects, name.as_deref());
     importer.rights(&records);
     let account = importer.accountant.finish();
@@ -138,10 +140,7 @@ struct Importer {
     /// The aliases whose target is a topic.
     topic_aliases: BTreeSet<String>,
     cluster: cluster::Cluster,
-    /// The queues that stand in for spread queues without an instance here.
-    stand_ins: BTreeSet<String>,
-    /// The limited users of other members, each with a spread queue that its link consumes.
-    forwarded_to: BTreeSet<(String, String)>,
+    workload: workload::Workload,
     hierarchy: hierarchy::Hierarchy,
     /// The `AUTHINFO` of the LDAP directory that checks logins.
     directory: Option<String>,
@@ -201,6 +200,7 @@ impl Importer {
             self.streams(list);
         }
         self.foreign_objects();
+        self.join_pools();
         if !self.hierarchy.is_member() {
             self.namesakes = self.cluster.namesakes();
         }
@@ -226,10 +226,13 @@ impl Importer {
                 "SERVICE" => self.whole(object, Fate::Missing, "start the service outside the broker"),
                 "AUTHINFO" if self.directory.as_ref() == Some(&object.name) => self.directory(object),
                 "AUTHINFO" => self.whole(object, Fate::Missing, "define each user as a [[user]]"),
+                "NAMELIST" if self.workload.lists_clusters(&object.name) => {
+                    self.whole(object, Fate::Taken, "its names are used as pools");
+                }
                 "NAMELIST" => self.whole(
                     object,
                     Fate::Missing,
-                    "only the namelist of streams is imported; all clusters are merged into one network",
+                    "only namelists of streams and of clusters are imported",
                 ),
                 _ => self.whole(object, Fate::Missing, "Postroad has no equivalent"),
             }
@@ -278,6 +281,9 @@ impl Importer {
             }
             "CHANNEL" => {
                 matches!(object.text("CHLTYPE"), "SVRCONN" | "AMQP") && (object.is_altered || is_started())
+            }
+            "TOPIC" if [DEFAULT_STREAM, DEFAULT_SUBPOINT].contains(&object.name.as_str()) => {
+                !object.text("TOPICSTR").is_empty()
             }
             "TOPIC" => object.name == BASE_TOPIC,
             "QMODEL" => object.name == DEFAULT_MODEL,
@@ -342,6 +348,7 @@ impl Importer {
     fn translate(&mut self, object: &mut Object) -> Json {
         let mut patch = object.defaults();
         let is_transmission = object.is_transmission();
+        let inherited = self.workload.inherited(object);
         for (keyword, attribute) in object.take_all() {
             let apply =
                 |kind| attributes::apply(kind, is_transmission, attribute.setting(&keyword), &mut patch);
@@ -359,6 +366,7 @@ impl Importer {
                 None => self.note(&attribute, Fate::Missing, "not recognised by the importer"),
             }
         }
+        inherited.complete(&mut patch);
         patch
     }
 

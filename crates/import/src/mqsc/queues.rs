@@ -45,16 +45,13 @@ impl Importer {
         let description = self.description(&mut object);
         let is_on = object.has("TRIGGER");
         let trigger = if object.is_transmission() { None } else { self.trigger(&mut object) };
-        let cluster = Some(object.text("CLUSTER").to_owned()).filter(|name| !name.is_empty());
-        let advertise = !object.is_transmission() && self.cluster_queue(&mut object);
         let paused = !object.is_transmission() && object.text("GET") == "DISABLED";
         if paused {
             self.deny_get(&mut object);
         }
         let Some(queue) = self.queue(&mut object) else { return };
-        let mut queue = QueueSettings { trigger, advertise, paused, ..queue };
+        let mut queue = QueueSettings { trigger, paused, ..queue };
         let mqi = queue.mqi.get_or_insert_default();
-        mqi.cluster = cluster.filter(|_| advertise);
         if let Some(trigger) = queue.trigger.as_mut().filter(|_| !is_on) {
             mqi.trigger_type = Some(std::mem::replace(&mut trigger.trigger_type, TriggerType::Off));
         }
@@ -101,7 +98,6 @@ impl Importer {
 
     pub(super) fn remote_queue(&mut self, mut object: Object) {
         let description = self.description(&mut object);
-        self.shared_definition(&mut object);
         if !object.text("RNAME").is_empty() {
             if let Some(remote) = self.settings::<RemoteSettings>(&mut object)
                 && self.define(Head::Remote, &object, &remote, &description)
@@ -115,14 +111,29 @@ impl Importer {
                  link or default route exists";
             return self.whole(object, Fate::Missing, why);
         }
+        if self.workload.is_member()
+            && object.text("RQMNAME") == object.name
+            && object.text("XMITQ").is_empty()
+        {
+            return self.whole(
+                object,
+                Fate::Needless,
+                "linked brokers learn the route to this queue manager, also across clusters",
+            );
+        }
         let note = "a [[broker_alias]] has no default persistence or priority: MQI messages are persistent, and use the transmission queue's priority";
         for (keyword, kept) in [("DEFPSIST", "YES"), ("DEFPRTY", "0")] {
             let (fate, note) =
                 if object.text(keyword) == kept { (Fate::Needless, "") } else { (Fate::Changed, note) };
             self.value(&mut object, keyword, fate, note);
         }
-        if let Some(RemoteSettings { broker, xmitq, .. }) = self.settings(&mut object)
-            && self.define(Head::BrokerAlias, &object, &BrokerAliasSettings { broker, xmitq }, &description)
+        if let Some(RemoteSettings { broker, xmitq, advertise, balance, .. }) = self.settings(&mut object)
+            && self.define(
+                Head::BrokerAlias,
+                &object,
+                &BrokerAliasSettings { broker, xmitq, advertise, balance },
+                &description,
+            )
         {
             self.subject(&object, Fate::Taken, "mapped to a [[broker_alias]], because RNAME is blank");
         }
@@ -136,7 +147,6 @@ impl Importer {
             Some(Err(why)) => return self.whole(object, Fate::Missing, &why),
             found => found.and_then(Result::ok),
         };
-        self.shared_definition(&mut object);
         let Some(mut alias) = self.settings::<AliasSettings>(&mut object) else { return };
         alias.target = topic.unwrap_or(alias.target);
         alias.get &= !self.get_disabled.contains(&alias.target);

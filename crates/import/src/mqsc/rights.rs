@@ -142,7 +142,6 @@ impl Importer {
             holders(who).into_iter().map(move |holder| (holder, *is_topic, places))
         });
         for (who, is_topic, places) in people.collect::<Vec<_>>() {
-            let places = &if is_topic { places.clone() } else { self.close_stand_ins(&who, places.clone()) };
             for (place, (allow, command)) in places {
                 let ends = place.match_indices('.').map(|(at, _)| at + 1).chain([0]);
                 let above: Vec<_> =
@@ -168,22 +167,6 @@ impl Importer {
                 }
             }
         }
-    }
-
-    /// Removes `receive` and `browse` on stand-in queues. In IBM MQ, only a member with an instance can get its messages.
-    fn close_stand_ins<'s>(&self, who: &str, mut places: Places<'s>) -> Places<'s> {
-        for queue in
-            self.stand_ins.iter().filter(|it| !self.forwarded_to.contains(&(who.into(), (*it).clone())))
-        {
-            let mut ends = queue.rmatch_indices('.').map(|(at, _)| at + 1).chain([0]);
-            let nearest =
-                places.get(queue).or_else(|| ends.find_map(|end| places.get(&format!("{}>", &queue[..end]))));
-            if let Some((mut rights, command)) = nearest.cloned() {
-                rights.retain(|right| !matches!(right, Right::Receive | Right::Browse));
-                places.insert(queue.clone(), (rights, command));
-            }
-        }
-        places
     }
 
     /// Denies `connect` to each principal whose record for the queue manager ends without it.
@@ -216,7 +199,11 @@ impl Importer {
             (user, _) => format!("user:{user}"),
         };
         let is_topic = kind == "TOPIC";
-        let is_kept = if is_topic { name == BASE_TOPIC } else { is_command_queue(name) };
+        let is_kept = if is_topic {
+            name == BASE_TOPIC || self.topic_objects.contains(name)
+        } else {
+            is_command_queue(name)
+        };
         if kind == "QMGR" {
             return (
                 Fate::Changed,

@@ -21,7 +21,7 @@ impl Importer {
             return self.whole(object, Fate::Missing, "another object has the same topic string");
         }
         let description = self.description(&mut object);
-        self.shared_definition(&mut object);
+        self.cluster_topic(&mut object);
         if let Some(settings) = self.topic_settings(&mut object)
             && self.define(Head::Topic, &object, &settings, &description)
         {

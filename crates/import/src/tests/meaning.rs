@@ -424,7 +424,7 @@ fn a_member_of_a_cluster_gets_its_links_and_its_listener() {
             "-direction",
             "+use_advertised = true",
             "+advertise = true",
-            "!ORDERS|advertise",
+            "+pools = [\"SHOP\"]",
         ],
     );
     expect(&imported, &["-to = ", "!TO.WEST|set 'to' to its name"]);
@@ -530,9 +530,9 @@ fn a_composite_queue_without_a_forward_refuses_senders() {
 }
 
 #[test]
-fn a_cluster_queue_that_takes_no_messages_is_not_advertised() {
+fn a_cluster_queue_that_takes_no_messages_is_advertised_as_disabled() {
     let imported = script("DEF QL(ORDERS) CLUSTER(SHOP) PUT(DISABLED)");
-    expect(&imported, &["-\nadvertise = true", "!ORDERS|not advertised"]);
+    expect(&imported, &["+\nadvertise = true", "+put = false"]);
 }
 
 #[test]

@@ -6,7 +6,7 @@ use crate::fields::{Fault, Settings};
 use crate::name::{
     check_broker_name, check_channel_name, check_object_name, check_queue_name, normalise_channel_name,
 };
-use crate::settings::{MqiSettings, QueueSettings};
+use crate::settings::{BalanceSettings, MqiSettings, QueueSettings};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -31,6 +31,13 @@ pub struct AliasSettings {
     pub default_priority: Option<u8>,
     /// Default persistence of messages sent to this name.
     pub default_persistent: Option<bool>,
+    /// Whether linked brokers with use_advertised can use this name.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    #[schemars(extend("default" = false))]
+    pub advertise: bool,
+    /// Load balancing over all brokers that advertise this name. Not set: each sending broker uses one of them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub balance: Option<Box<BalanceSettings>>,
     /// Attributes that apply only to MQI applications.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub mqi: Option<Box<MqiSettings>>,
@@ -46,6 +53,8 @@ impl Default for AliasSettings {
             get_from: None,
             default_priority: None,
             default_persistent: None,
+            advertise: false,
+            balance: None,
             mqi: None,
         }
     }
@@ -75,7 +84,11 @@ impl Settings for AliasSettings {
             DestinationKind::Topic => bad_name("target", check_channel_name(&normalise_channel_name(target))),
         };
         let source = self.get_from.as_deref().and_then(|queue| bad_name("get_from", check_queue_name(queue)));
-        fault.into_iter().chain(source).collect()
+        fault
+            .into_iter()
+            .chain(source)
+            .chain(self.balance.as_deref().and_then(BalanceSettings::conflict))
+            .collect()
     }
 }
 
@@ -91,6 +104,13 @@ pub struct RemoteSettings {
     pub xmitq: String,
     /// Whether the name is valid only as a reply-to address. Local clients can't send to it.
     pub reply_only: bool,
+    /// Whether linked brokers with use_advertised can use this name.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    #[schemars(extend("default" = false))]
+    pub advertise: bool,
+    /// Load balancing over all brokers that advertise this name. Not set: each sending broker uses one of them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub balance: Option<Box<BalanceSettings>>,
     /// Attributes that apply only to MQI applications.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub mqi: Option<Box<MqiSettings>>,
@@ -118,6 +138,7 @@ impl Settings for RemoteSettings {
         [queue, broker, bad_if_written("xmitq", &self.xmitq, check_queue_name)]
             .into_iter()
             .flatten()
+            .chain(self.balance.as_deref().and_then(BalanceSettings::conflict))
             .collect()
     }
 }
@@ -130,6 +151,13 @@ pub struct BrokerAliasSettings {
     pub broker: String,
     /// Transmission queue to use. Empty: selected by routing.
     pub xmitq: String,
+    /// Whether linked brokers with use_advertised can use this name.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    #[schemars(extend("default" = false))]
+    pub advertise: bool,
+    /// Load balancing over all brokers that advertise this name. Not set: each sending broker uses one of them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub balance: Option<Box<BalanceSettings>>,
 }
 
 impl Settings for BrokerAliasSettings {
@@ -137,7 +165,11 @@ impl Settings for BrokerAliasSettings {
 
     fn conflicts(&self) -> Vec<Fault> {
         let broker = bad_if_written("broker", &self.broker, check_broker_name);
-        broker.into_iter().chain(bad_if_written("xmitq", &self.xmitq, check_queue_name)).collect()
+        broker
+            .into_iter()
+            .chain(bad_if_written("xmitq", &self.xmitq, check_queue_name))
+            .chain(self.balance.as_deref().and_then(BalanceSettings::conflict))
+            .collect()
     }
 }
 

@@ -134,6 +134,9 @@ impl LinkLimits {
         if let Some(filter) = topics_of_queue(name).filter(|_| kind == DestinationKind::Queue) {
             return if self.lets_all_cross(filter) { Crossing::OnDemand } else { Crossing::Never };
         }
+        if kind == DestinationKind::Topic && self.excludes_stream_of(name) {
+            return Crossing::Never;
+        }
         let name = if kind == DestinationKind::Topic { without_stream(name) } else { name };
         let matches = |list: &[DestinationPattern]| list.iter().any(|pattern| pattern.matches(kind, name));
         if matches(&self.exclude) {
@@ -147,9 +150,20 @@ impl LinkLimits {
         }
     }
 
+    /// Whether `exclude` has `$stream/NAME` for the stream of a topic. That leaves plain topics of the same name alone (STR-18).
+    fn excludes_stream_of(&self, topic: &str) -> bool {
+        let is_its = |it: &DestinationPattern| {
+            it.kind == DestinationKind::Topic && postroad_topics::below(topic, &it.pattern).is_some()
+        };
+        topic.starts_with("$stream/") && self.exclude.iter().any(is_its)
+    }
+
     /// Whether `exclude` stops a destination. It stops the queue of a subscription if it may match one of its topics.
     #[must_use]
     pub fn excludes(&self, kind: DestinationKind, name: &str) -> bool {
+        if kind == DestinationKind::Topic && self.excludes_stream_of(name) {
+            return true;
+        }
         self.exclude.iter().any(|entry| match (kind, topics_of_queue(name)) {
             (DestinationKind::Topic, _) => entry.matches(kind, without_stream(name)),
             (DestinationKind::Queue, None) => entry.matches(kind, name),

@@ -341,7 +341,10 @@ mod tests {
             ("PAYMENTS", Definition::Remote(remote)),
             (
                 "BANK",
-                Definition::BrokerAlias(BrokerAliasSettings { broker: "munich".into(), xmitq: "".into() }),
+                Definition::BrokerAlias(BrokerAliasSettings {
+                    broker: "munich".into(),
+                    ..Default::default()
+                }),
             ),
             ("munich", Definition::Link(Box::new(link))),
         ]

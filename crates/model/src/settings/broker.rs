@@ -187,6 +187,8 @@ pub struct BrokerSettings {
     pub delete_unused_queues: Vec<String>,
     /// Whether a name that means nothing here leads to a queue that another broker advertises (RES-L7).
     pub use_advertised: bool,
+    /// The pools whose advertised instances this broker uses. Empty: all (RES-L15).
+    pub pools: Vec<String>,
     /// Whether a sender to `QUEUE@BROKER` needs permission for the transmission queue, and not for the queue's name (AU-11).
     pub xmitq_permissions: bool,
     /// Bytes of all messages from which on clients can't add any to the disk; 0: no limit (LIM-1).
@@ -292,6 +294,7 @@ impl Default for BrokerSettings {
             delete_unused_after: 3_600_000,
             delete_unused_queues: Vec::new(),
             use_advertised: false,
+            pools: Vec::new(),
             xmitq_permissions: false,
             max_stored: 0,
             max_pending: 0,

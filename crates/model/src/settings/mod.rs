@@ -3,6 +3,7 @@
 //! Each setting stands once, as a field of a type here. The file, flags, REST bodies and the journal all use these types;
 //! [`crate::fields`] says how people write them. Durations are held as milliseconds, sizes as bytes.
 
+mod balance;
 mod broker;
 mod channel;
 mod dead_letters;
@@ -18,6 +19,7 @@ mod trigger;
 mod users;
 mod virtual_topic;
 
+pub use balance::{Advertisement, BalanceSettings, Binding};
 pub use broker::{
     ArrivalRename, BrokerSettings, Changes, DeadLetterRouting, Defaults, InterestRule, ReplyRouting, Routing,
     UnknownKind, Zone,

@@ -1,8 +1,8 @@
 //! Settings of a queue.
 
 use super::{
-    DedupeSettings, ForwardingSettings, MqiSettings, PublisherDedupe, RedeliverySettings, Scope, StoreType,
-    TriggerSettings, TriggerType,
+    BalanceSettings, DedupeSettings, ForwardingSettings, MqiSettings, PublisherDedupe, RedeliverySettings,
+    Scope, StoreType, TriggerSettings, TriggerType,
 };
 use crate::definition::Noun;
 use crate::fields::{Fault, Settings};
@@ -72,6 +72,9 @@ pub struct QueueSettings {
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     #[schemars(extend("default" = false))]
     pub advertise: bool,
+    /// Load balancing over all brokers that advertise this name. Not set: each sending broker uses one of them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub balance: Option<Box<BalanceSettings>>,
     /// Whether only one consumer at a time receives messages (single active consumer).
     pub exclusive: bool,
     /// Prefetch for OpenWire consumers that use the client default of 1000. Not set: 1000.
@@ -148,6 +151,7 @@ impl Default for QueueSettings {
             put: true,
             paused: false,
             advertise: false,
+            balance: None,
             exclusive: false,
             default_prefetch: None,
             consumers_before_dispatch: 0,
@@ -207,7 +211,9 @@ impl Settings for QueueSettings {
         let trigger = (self.active_trigger().is_some() && (self.stream || self.transmission)).then(|| {
             Fault::new("trigger", "can't be set on a queue that the broker itself consumes", "remove it")
         });
-        let faults = [transient, expiry, stream, trigger, self.redelivery.conflict(), self.scope.conflict()];
+        let balance = self.balance.as_deref().and_then(BalanceSettings::conflict);
+        let faults =
+            [transient, balance, expiry, stream, trigger, self.redelivery.conflict(), self.scope.conflict()];
         faults.into_iter().flatten().chain(self.trigger.iter().flat_map(|it| it.faults())).collect()
     }
 }

@@ -6,6 +6,7 @@ use crate::ownership::{KeySet, Mode, Statement};
 use crate::register::{Register, Subscription};
 use crate::role::{Role, Watch};
 use crate::session::SessionClaim;
+use postroad_model::settings::Advertisement;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::ops::Deref;
@@ -61,6 +62,7 @@ impl Value {
             Self::Present => &EMPTY,
             Self::Awaited(it) => &it.0.fields,
             Self::Capabilities(it) => &it.0.fields,
+            Self::Host(it) => &it.0.fields,
             Self::Owner(it) => &it.0.fields,
             Self::Retains(it) => &it.0.fields,
             Self::Role(it) => &it.0.fields,
@@ -83,7 +85,8 @@ impl Value {
             | Key::TemporaryQueue(_)
             | Key::TemporaryTopic(_) => Self::Wanted(fields),
             Key::Host(_) | Key::Offered(_) if fields == *EMPTY => Self::Present,
-            Key::Host(_) | Key::Offered(_) | Key::Unknown { .. } => Self::Unknown(Encoded::new((), fields)),
+            Key::Host(_) => or_unknown(Self::Host, json(&fields), fields),
+            Key::Offered(_) | Key::Unknown { .. } => Self::Unknown(Encoded::new((), fields)),
             Key::Awaited(_) => {
                 Self::Awaited(Encoded::new(Awaited { old_routes: fields.selectors().into() }, fields))
             }
@@ -129,6 +132,16 @@ impl From<Awaited> for Value {
     fn from(awaited: Awaited) -> Self {
         let fields = Wanted::new(0, awaited.old_routes.iter().cloned());
         Self::Awaited(Encoded::new(awaited, fields))
+    }
+}
+
+impl From<Advertisement> for Value {
+    fn from(advertisement: Advertisement) -> Self {
+        if advertisement == Advertisement::default() {
+            return Self::Present;
+        }
+        let fields = with_json(&advertisement);
+        Self::Host(Encoded::new(advertisement, fields))
     }
 }
 

@@ -88,6 +88,12 @@ impl RawFact {
                     range: self.parse(from_json)?,
                 }
             }
+            ("~advertised", _) => {
+                Fact::Advertised { name, settings: self.parse(from_json)?.ok_or(Unreadable)? }
+            }
+            ("~instances", _) => {
+                Fact::Instances { name, instances: self.parse(from_json)?.unwrap_or_default() }
+            }
             ("~mqi alias", _) => self.mqi_attributes(Noun::Alias)?,
             ("~mqi remote", _) => self.mqi_attributes(Noun::Remote)?,
             ("~mqi topic", _) => self.mqi_attributes(Noun::Topic)?,
@@ -158,6 +164,10 @@ impl From<Fact> for RawFact {
             Fact::MqiAttributes(MqiAttributes { noun, name, target, settings }) => {
                 let value = format!("{}\n{target}", settings.to_json());
                 Self::new(&format!("~mqi {}", noun.as_str()), name, Some(value))
+            }
+            Fact::Advertised { name, settings } => Self::new("~advertised", name, Some(to_json(&settings))),
+            Fact::Instances { name, instances } => {
+                Self::new("~instances", name, (!instances.is_empty()).then(|| to_json(&instances)))
             }
             Fact::Delayed { place, event, delay } => {
                 let name = match place {

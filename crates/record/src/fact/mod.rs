@@ -13,7 +13,7 @@ use postroad_model::compatibility::Compatibility;
 use postroad_model::definition::Noun;
 use postroad_model::fields::Members;
 use postroad_model::id::{BrokerId, EventId, ObjectKey, Origin, WallMs};
-use postroad_model::settings::MqiSettings;
+use postroad_model::settings::{Advertisement, BalanceSettings, MqiSettings};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -94,6 +94,20 @@ pub enum Fact {
     },
     /// The table `mqi` of the preceding `Defined` record. It ends with that definition.
     MqiAttributes(MqiAttributes),
+    /// The settings `advertise` and `balance` of the preceding `Defined` record. They end with that definition.
+    Advertised {
+        /// The name of the alias, remote queue or broker alias.
+        name: String,
+        /// The settings.
+        settings: AdvertisedSettings,
+    },
+    /// The balanced instances of a name at other brokers, so that it resolves before the links are up (RES-L15).
+    Instances {
+        /// The advertised name.
+        name: String,
+        /// The instances, sorted by id.
+        instances: Vec<KnownInstance>,
+    },
     /// A message waits for its redelivery delay (AK-7).
     Delayed {
         /// Its queue or named object.
@@ -231,6 +245,28 @@ pub struct Delegation {
     pub first: EventId,
     /// The first id behind the range; `None` while the delegation lasts.
     pub end: Option<EventId>,
+}
+
+/// Settings that releases up to 0.5 can't read inside a definition.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AdvertisedSettings {
+    /// The definition's target. Those releases keep this fact when they replace the definition, so one with another target is ignored.
+    pub target: String,
+    /// The setting `advertise`.
+    pub advertise: bool,
+    /// The setting `balance`.
+    pub balance: Option<Box<BalanceSettings>>,
+}
+
+/// Another broker's instance of an advertised name.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KnownInstance {
+    /// The broker's id.
+    pub id: BrokerId,
+    /// The broker's name.
+    pub broker: String,
+    /// Its latest advertisement.
+    pub advertisement: Advertisement,
 }
 
 /// The MQI attributes of an alias, a remote queue or a topic object. Release 0.4 can't read them inside the definition.

@@ -26,7 +26,7 @@ macro_rules! names {
 
 names! {
     Configured, Compatibility, ClockSteps, FileUsers, Disowned, Resends, RefusedPeer, Replaced, Rebuilt, Backfilled,
-    HubFilter, Delegation, HomeResolved, MqiAttributes, Delayed, UserIdentity, Leftover, Missed
+    HubFilter, Delegation, HomeResolved, MqiAttributes, Advertised, Instances, Delayed, UserIdentity, Leftover, Missed
 }
 
 fn queue(name: &str, json: &str) -> Fact {
@@ -86,6 +86,22 @@ fn samples() -> Vec<Fact> {
         mqi(Noun::Alias, "JOBS", "jobs"),
         mqi(Noun::Remote, "PAY", "PAY@H"),
         mqi(Noun::Topic, "SPORT", "sport"),
+        Fact::Advertised {
+            name: "JOBS".into(),
+            settings: crate::AdvertisedSettings {
+                target: "jobs".into(),
+                advertise: true,
+                balance: Some(Box::default()),
+            },
+        },
+        Fact::Instances {
+            name: "WORK".into(),
+            instances: vec![crate::KnownInstance {
+                id: BrokerId([1; 16]),
+                broker: "b".into(),
+                advertisement: Default::default(),
+            }],
+        },
         delayed(Place::Store(StoreKey(3))),
         delayed(Place::Object(ObjectKey(4))),
         Fact::UserIdentity {
@@ -140,7 +156,9 @@ fn each_fact_has_a_sample_and_a_row_in_the_format() {
 
 #[test]
 fn a_removal_has_the_same_key_and_an_empty_value() {
-    for fact in samples().into_iter().filter(|it| !matches!(it, Fact::MqiAttributes(_))) {
+    for fact in
+        samples().into_iter().filter(|it| !matches!(it, Fact::MqiAttributes(_) | Fact::Advertised { .. }))
+    {
         let removal = RawFact::from(fact.clone()).removal().unwrap();
         let [kind, key, _] = parts(&fact);
         assert_eq!((name(&removal), parts(&removal)), (name(&fact), [kind, key, String::new()]));

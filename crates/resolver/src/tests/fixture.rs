@@ -79,9 +79,11 @@ impl Broker {
                     xmitq: word(4),
                     ..RemoteSettings::default()
                 }),
-                "broker-alias" => {
-                    Defined::BrokerAlias(BrokerAliasSettings { broker: word(2), xmitq: word(3) })
-                }
+                "broker-alias" => Defined::BrokerAlias(BrokerAliasSettings {
+                    broker: word(2),
+                    xmitq: word(3),
+                    ..Default::default()
+                }),
                 "channel" => {
                     self.channels.insert(word(1));
                     continue;

@@ -23,10 +23,11 @@ fn object() -> impl Strategy<Value = Defined> {
             Defined::Alias(AliasSettings { target, kind, put, get, ..AliasSettings::default() })
         }),
         (name(), name(), name(), any::<bool>()).prop_map(|(queue, broker, xmitq, reply_only)| {
-            Defined::Remote(RemoteSettings { queue, broker, xmitq, reply_only, mqi: None })
+            Defined::Remote(RemoteSettings { queue, broker, xmitq, reply_only, ..Default::default() })
         }),
-        (name(), name())
-            .prop_map(|(broker, xmitq)| { Defined::BrokerAlias(BrokerAliasSettings { broker, xmitq }) }),
+        (name(), name()).prop_map(|(broker, xmitq)| {
+            Defined::BrokerAlias(BrokerAliasSettings { broker, xmitq, ..Default::default() })
+        }),
     ]
 }
 

@@ -42,11 +42,13 @@ fn is_served(method: &str, path: &str) -> bool {
     let segments: Vec<&str> = path.split('?').next().unwrap_or_default().split('/').collect();
     match segments[..] {
         ["status" | "links"] | ["links", _] => method == "GET",
-        ["queues" | "aliases" | "remotes" | "templates" | "topics" | "subscriptions"]
-        | ["queues" | "aliases" | "remotes" | "templates" | "topics" | "subscriptions", _]
+        ["queues" | "aliases" | "remotes" | "templates" | "topics" | "streams" | "subscriptions"]
+        | ["queues" | "aliases" | "remotes" | "templates" | "topics" | "streams" | "subscriptions", _]
         | ["queues", _, "purge"]
         | ["subscriptions", _, _, _]
         | ["topic-strings", _, "subscriptions" | "retained"] => true,
+        // Further parameters would query other brokers.
+        ["explain"] => method == "GET" && !path.contains('&'),
         _ => false,
     }
 }

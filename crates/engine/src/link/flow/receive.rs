@@ -3,6 +3,7 @@
 
 use crate::access::Subject;
 use crate::broker::Broker;
+use crate::client::binding;
 use crate::client::place::Placed;
 use crate::client::redelivery::Tries;
 use crate::command::{Arriving, ConnId, LinkNo, ProducerKey};
@@ -157,7 +158,7 @@ impl Intake<'_> {
         } else {
             (None, None)
         };
-        let way = unusable.map_or_else(|| self.way(&carried), |refusal| Err(*refusal));
+        let way = unusable.map_or_else(|| self.way(&carried, &message), |refusal| Err(*refusal));
         if let Ok(Way { mark: Some(mark), .. }) = way {
             carried.origin = None;
             carried.path.push(mark);
@@ -281,7 +282,7 @@ impl Intake<'_> {
     }
 
     /// Where a message goes; if nowhere, why it is a dead letter.
-    fn way(&mut self, carried: &Carried) -> Result<Way, Refusal> {
+    fn way(&mut self, carried: &Carried, message: &Incoming) -> Result<Way, Refusal> {
         let (storage, conn) = (&mut self.broker.storage, self.conn);
         storage.state.check_publication(conn, self.target, carried)?;
         check_origin(storage, conn, carried)?;
@@ -304,13 +305,14 @@ impl Intake<'_> {
                 way_of_repeated(storage, store, carried)?
             }
             Some(store) => Way::to(store, pinned(&storage.state, store, carried)),
-            None => way_of(storage, conn, carried)?,
+            None => way_of(storage, conn, carried, Some(message))?,
         };
         let transit = transit.map(|transit| storage.state.with_link_user(conn, store, transit));
         let way = Way { store, transit, mark };
-        // A mark depends on more than the facts that messages share.
-        self.latest =
-            carried.transit.clone().filter(|_| mark.is_none()).map(|brought| (brought, way.clone()));
+        // A mark, and the choice of an instance, depend on more than the facts that messages share.
+        let is_shared =
+            mark.is_none() && (self.target.is_some() || !binding::may_balance(&storage.state, carried));
+        self.latest = carried.transit.clone().filter(|_| is_shared).map(|brought| (brought, way.clone()));
         Ok(way)
     }
 
@@ -721,7 +723,7 @@ fn way_home(storage: &mut Storage, conn: ConnId, carried: &Carried) -> Result<Wa
             || state.links.rosters.is_retired(&to.broker)
     };
     let Some(to) = to.filter(is_last) else {
-        let Way { mut store, transit, .. } = match (way_of(storage, conn, carried), to) {
+        let Way { mut store, transit, .. } = match (way_of(storage, conn, carried, None), to) {
             // Its entry broker is gone for good, so it enters the queue here.
             (Err(refusal), Some(to)) if refusal.code == Code::UnknownBroker => {
                 return way_into_queue(storage, conn, carried, &to.store);
@@ -774,7 +776,12 @@ fn way_into_queue(
 }
 
 /// Where an addressed message goes on.
-fn way_of(storage: &mut Storage, conn: ConnId, carried: &Carried) -> Result<Way, Refusal> {
+fn way_of(
+    storage: &mut Storage,
+    conn: ConnId,
+    carried: &Carried,
+    message: Option<&Incoming>,
+) -> Result<Way, Refusal> {
     let Some((transit, to)) = carried.transit.as_ref().and_then(|t| Some((t, t.destination.as_ref()?)))
     else {
         return Err(Refusal::new(Code::BadAddress, "", "the message has no destination"));
@@ -795,7 +802,7 @@ fn way_of(storage: &mut Storage, conn: ConnId, carried: &Carried) -> Result<Way,
         named_object: false,
         intent: Intent::Arrive,
     };
-    let placed = storage.place_asked(&ask);
+    let placed = storage.place_from(&ask, &binding::of_arrival(&storage.state, carried, message));
     if let Ok(Placed { store, envelope: Some(envelope), .. }) = &placed
         && let Some(next) = envelope.destination.as_ref().filter(|next| *next != to)
         && !home::is_returning(&carried.path)

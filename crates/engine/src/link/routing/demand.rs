@@ -8,7 +8,7 @@ use crate::link::leaf;
 use crate::link::owner::{agree, copies, entry, holding, home, trail};
 use crate::link::routing::detour::Detours;
 use crate::link::routing::replay::Resting;
-use crate::link::routing::{advertised, gossip, idle, plan, stays, wildcards};
+use crate::link::routing::{advertise, advertised, gossip, idle, plan, stays, wildcards};
 use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;
@@ -35,7 +35,7 @@ const UNUSED_MS: u64 = 60_000;
 #[derive(Debug, Default)]
 pub(crate) struct Demand {
     /// Neighbours were told of the consumers here.
-    is_told: bool,
+    pub(super) is_told: bool,
     /// Queues whose consumers changed since.
     changed: BTreeSet<StoreKey>,
     /// Queues without consumers that still count as wanted, up to a monotonic time.
@@ -52,8 +52,10 @@ pub(crate) struct Demand {
     pub(crate) resting: BTreeMap<StoreKey, Resting>,
     /// One of these is being read. It stays in memory only until the next turn.
     pub(crate) reads_resting: bool,
-    /// The hosts of advertised queues.
-    pub(super) hosts: BTreeMap<Arc<str>, advertised::Host>,
+    /// The instances of advertised names.
+    pub(super) directory: advertised::Directory,
+    /// Local names whose advertisement may have changed.
+    pub(super) unadvertised: BTreeSet<Arc<str>>,
 }
 
 impl Demand {
@@ -144,16 +146,16 @@ impl Demand {
 /// for a moment.
 pub(super) fn tell_demand(broker: &mut Broker) {
     let now = broker.storage.state.now.mono;
+    for name in std::mem::take(&mut broker.storage.state.links.demand.unadvertised) {
+        advertise::publish(&mut broker.storage.state, &name);
+    }
     for key in broker.storage.state.links.demand.take_changed(now) {
         let store = broker.storage.state.store(key).filter(|store| is_public_queue(store) && !store.deleted);
-        let is_advertised = store.is_some_and(advertised::is_advertised);
         let Some(name) = store.map(|store| Arc::clone(&store.name)) else {
             broker.storage.state.links.demand.forget(key);
             continue;
         };
-        if let Some(network) = broker.storage.state.links.network.as_mut() {
-            advertised::tell(network, &name, is_advertised, now);
-        }
+        advertise::publish(&mut broker.storage.state, &name);
         // Other brokers must know that a consumer is exclusive before they know of the consumer.
         agree::review(broker, &name);
         if broker.storage.state.links.network.as_ref().is_some_and(|network| network.awaits(&name)) {
@@ -241,7 +243,7 @@ pub(super) fn follow_demand(here: &mut Broker, is_tick: bool) -> bool {
         watches.for_each(|watch| leaf::resume(&mut here.storage, watch.name()));
     }
     wildcards::follow(here, &changed, has_moved);
-    advertised::follow(&mut here.storage.state, (has_moved, is_tick), &changed);
+    advertised::follow(&mut here.storage, (has_moved, is_tick), &changed);
     for _ in 0..PLANNED_AT_ONCE {
         let links = &mut here.storage.state.links;
         let Some(name) = links.demand.next_unplanned() else { return false };
@@ -331,7 +333,7 @@ pub(crate) fn withdraw_demand(storage: &mut Storage, key: StoreKey) {
     links.demand.forget(key);
     if let (Some(name), Some(network), true) = (name, links.network.as_mut(), links.demand.is_told) {
         network.set(Key::Queue(Arc::clone(&name)), None, now);
-        advertised::tell(network, &name, false, now);
+        links.demand.unadvertised.insert(Arc::clone(&name));
         links.agreements.mark_due(name);
         storage.work.schedule(Task::Talk);
     }
@@ -344,10 +346,13 @@ pub(crate) fn tell_all_demand(state: &mut State) {
     };
     let queues: Vec<StoreKey> = state.all_stores().filter(wanted).map(|store| store.key).collect();
     state.links.demand.changed.extend(queues);
+    let definitions = state.definitions.keys().filter(|(noun, _)| noun.is_queue_like());
+    state.links.demand.unadvertised.extend(definitions.map(|(_, name)| name.as_str().into()));
 }
 
 /// After a start: the queues that were made for messages in transit, and the routes that messages have taken.
 pub(crate) fn find_made_queues(state: &mut State) {
+    advertised::restore(state);
     trail::restore(state);
     holding::restore(state);
     entry::restore(state);

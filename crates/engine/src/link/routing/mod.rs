@@ -1,5 +1,6 @@
 //! Which messages go to which neighbour: who wants what, and over which way.
 
+pub(crate) mod advertise;
 pub(crate) mod advertised;
 pub(crate) mod choice;
 pub(crate) mod demand;

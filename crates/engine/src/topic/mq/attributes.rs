@@ -2,6 +2,7 @@
 
 use crate::client::place::Placed;
 use crate::effect::Resolved;
+use crate::link::routing::{advertise, advertised};
 use crate::state::State;
 use crate::storage::Storage;
 use crate::topic::network;
@@ -12,10 +13,15 @@ use postroad_model::id::StoreKey;
 use postroad_model::refusal::Refusal;
 use postroad_model::settings::MqiSettings;
 use postroad_record::{Fact, MadeBy, MqiAttributes, Record};
-use postroad_resolver::{Ask, Object, Place, Tables, resolve};
+use postroad_resolver::{Ask, Choice, Object, Place, Tables, resolve};
 
 /// The attributes at an address. As in IBM MQ, the first definition on the path gives the defaults, and the queue gives its limits.
-pub(crate) fn at(state: &State, address: Option<&Address>, placed: &Placed) -> Option<Box<MqiSettings>> {
+pub(crate) fn at(
+    state: &State,
+    address: Option<&Address>,
+    placed: &Placed,
+    choice: Option<&Choice>,
+) -> Option<Box<MqiSettings>> {
     let store = state.store(placed.store)?;
     let mut found = MqiSettings::default();
     if let Some(queue) = store.queue() {
@@ -37,7 +43,8 @@ pub(crate) fn at(state: &State, address: Option<&Address>, placed: &Placed) -> O
         Some(Object::Remote(remote)) => remote.mqi.as_deref(),
         _ => None,
     };
-    if let Some(first) = first {
+    let instance = choice.and_then(|choice| advertised::attributes(state, choice));
+    for first in instance.into_iter().chain(first) {
         found.default_priority = first.default_priority.or(found.default_priority);
         found.default_persistent = first.default_persistent.or(found.default_persistent);
         found.properties = first.properties.or(found.properties);
@@ -66,7 +73,11 @@ pub(crate) fn instance(
         object => object,
     };
     let Object::Remote(remote) = object else { return None };
-    let broker = remote.mqi.as_ref()?.cluster.as_ref().and_then(|_| state.host_of(queue))?;
+    if remote.advertise {
+        // Its `mqi.cluster` names the cluster in which the remote queue itself is shared.
+        return None;
+    }
+    let broker = remote.mqi.as_ref()?.cluster.as_ref().and_then(|_| advertised::host_of(state, queue))?;
     Some(resolve(state, &Ask { queue, broker: Some(broker), ..*ask }, &mut ()))
 }
 
@@ -101,11 +112,14 @@ pub(crate) fn records(
     made_by: MadeBy,
 ) -> impl Iterator<Item = Record> + use<> {
     let noun = definition.noun();
+    let advertised = advertise::split_off(name, &mut definition).map(Record::from);
     let attributes = of_definition(&mut definition).and_then(|(target, settings)| {
         let attributes = MqiAttributes { noun, name: name.to_owned(), target, settings: settings.take()? };
         Some(Fact::MqiAttributes(attributes).into())
     });
-    std::iter::once(Record::Defined { name: name.to_owned(), definition, made_by }).chain(attributes)
+    std::iter::once(Record::Defined { name: name.to_owned(), definition, made_by })
+        .chain(attributes)
+        .chain(advertised)
 }
 
 /// Applies the second of those records.

@@ -182,7 +182,13 @@ fn of_network(method: &str, path: &[&str], types: &mut Types) -> Option<Shape> {
     };
     Some(match (method, path) {
         (_, ["network"]) => answers(types.of::<NetworkOverview>()),
-        (_, ["explain"]) => explained().query::<network::ExplainParams>(),
+        (_, ["explain"]) => answers(object(&[
+            ("text", "string"),
+            ("next", "object[]"),
+            ("candidates", "object[]"),
+            ("choice", "object"),
+        ]))
+        .query::<network::ExplainParams>(),
         (_, ["explain", "message"]) => explained().query::<trace::MessageParams>(),
         (_, ["network", "topology"]) => answers(types.of::<Topology>()).query::<network::TopologyParams>(),
         (_, ["network", "demand"]) => answers(page(&types.of::<DemandView>())).query::<PageParams>(),
