@@ -542,6 +542,15 @@ def test_consumers_that_come_and_go_by_the_hundred_disturb_nobody(mesh, consumed
     eventually(wanted, [])
 
 
+@pytest.mark.parametrize(
+    ("name", "results"),
+    [("interest", ["[2, 3]", "[5, 6]"]), ("named-objects", ["[3, 4, 5]"]), ("resolution", ["COA", "QUEUE_NOT_FOUND", "[3, 5]", "[4, 6]"])],
+)
+def test_a_demo_shows_its_results(make_broker, name, results):
+    demo = make_broker(start=False).cli("demo", name)
+    assert (demo.returncode, [it for it in results if it not in demo.stdout]) == (0, []), demo.stdout + demo.stderr
+
+
 def test_the_mesh_demo_takes_the_shortest_routes(make_broker):
     demo = make_broker(start=False).cli("demo", "mesh")
     assert demo.returncode == 0, demo.stdout + demo.stderr

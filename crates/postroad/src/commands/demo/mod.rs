@@ -2,12 +2,15 @@
 
 mod cluster;
 mod factory;
+mod interest;
 mod joins;
 mod machine;
 mod members;
 mod mesh;
+mod named_objects;
 mod network;
 mod programs;
+mod resolution;
 mod shop;
 mod sites;
 mod streams;
@@ -20,6 +23,12 @@ use std::io::Write;
 pub(crate) enum Demo {
     /// Ten channels joined in a row; the first join lets an event cross five more stores
     Joins,
+    /// Two brokers: a channel's events cross the link only while they have a subscriber behind it
+    Interest,
+    /// Two named objects on one channel: each subscriber resumes where it stopped
+    NamedObjects,
+    /// Three brokers: aliases and remote queues, load balancing, a dead letter and report messages
+    Resolution,
     /// Two brokers whose link is cut under load: no message is lost or duplicated
     Sites,
     /// A queued publish/subscribe application and a topic subscriber exchange results over a stream
@@ -44,6 +53,9 @@ impl Demo {
     pub(crate) fn run(self) -> Result<(), Box<dyn Error>> {
         match self {
             Self::Joins => joins::run(),
+            Self::Interest => interest::run(),
+            Self::NamedObjects => named_objects::run(),
+            Self::Resolution => resolution::run(),
             Self::Sites => sites::run(),
             Self::Streams => streams::run(),
             Self::Mesh { console: false } => mesh::run(),

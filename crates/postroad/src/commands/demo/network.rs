@@ -2,14 +2,21 @@
 
 use postroad_amqp_codec::Value;
 use postroad_amqp_codec::message::{Body, Header, Message};
+use postroad_amqp_codec::state::Outcome;
 use postroad_api::{LinkView, RouteView, ask};
-use postroad_client::{Client, ConnectOptions, Delivery};
+use postroad_client::{Client, ConnectOptions, Delivery, Receiver, SenderOptions};
 use postroad_config::{Config, Definition, Listener, Protocol};
 use postroad_model::definition::{Backoff, Initiate, LinkSettings, Noun};
 use postroad_server::{Broker, EngineThread};
 use std::error::Error;
 use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::time::Duration;
+
+/// The longest time that a scenario may take.
+const PATIENCE: Duration = Duration::from_secs(60);
+/// The interval at which a scenario polls a broker's state.
+pub(super) const POLL: Duration = Duration::from_millis(20);
 
 /// The brokers of a demonstration.
 #[derive(Debug)]
@@ -39,6 +46,7 @@ impl Network {
     ) -> Result<SocketAddr, Box<dyn Error>> {
         let mut config = Config::development(name);
         config.development = false;
+        config.broker.use_advertised = true;
         config.data_dir = self.folder.0.join(name);
         config.listeners = vec![Listener {
             protocol: Protocol::Amqp,
@@ -83,6 +91,22 @@ impl Network {
         Ok(self.broker(name)?.broker.admin().ask(ask::routes(queue.to_owned(), Vec::new())).await?)
     }
 
+    /// Makes an operator's request at a broker.
+    pub(super) async fn ask<T>(&self, name: &str, ask: ask::Ask<T>) -> Result<T, Box<dyn Error>> {
+        Ok(self.broker(name)?.broker.admin().ask(ask).await?)
+    }
+
+    /// Runs a scenario, and stops the brokers.
+    pub(super) fn play(
+        self,
+        scenario: impl AsyncFnOnce(&Self) -> Result<(), Box<dyn Error>>,
+    ) -> Result<(), Box<dyn Error>> {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        let result = runtime.block_on(async { tokio::time::timeout(PATIENCE, scenario(&self)).await });
+        self.stop()?;
+        result.map_err(|_| "timed out waiting for a message")?
+    }
+
     /// Stops all brokers and removes their data.
     pub(super) fn stop(self) -> Result<(), Box<dyn Error>> {
         // In the order of their start: those that call others go last, so they find that a broker is gone, and stop.
@@ -112,6 +136,40 @@ pub(super) fn numbered(number: u64) -> Message {
         body: Body::Value(Value::Ulong(number)),
         ..Message::default()
     }
+}
+
+/// Sends messages over one producer, and fails unless all are accepted.
+pub(super) async fn send_all(
+    client: &Client,
+    address: &str,
+    messages: &[Message],
+) -> Result<(), Box<dyn Error>> {
+    let sender = client.sender(address, SenderOptions::default()).await?;
+    for message in messages {
+        let outcome = sender.send(message).await?;
+        if !matches!(outcome, Outcome::Accepted) {
+            return Err(format!("'{address}' did not accept a message: {outcome:?}").into());
+        }
+    }
+    Ok(sender.close().await?)
+}
+
+/// Receives and acknowledges so many messages; their numbers.
+pub(super) async fn take(receiver: &Receiver, count: usize) -> Result<Vec<u64>, Box<dyn Error>> {
+    let mut numbers = Vec::new();
+    while numbers.len() < count {
+        let delivery = receiver.recv().await?.ok_or("the receiver was closed")?;
+        numbers.push(number_of(&delivery)?);
+        receiver.accept(delivery.number..=delivery.number)?;
+    }
+    Ok(numbers)
+}
+
+/// Prints the next messages of a receiver, and fails unless they have these numbers.
+pub(super) async fn expect(who: &str, receiver: &Receiver, expected: &[u64]) -> Result<(), Box<dyn Error>> {
+    let numbers = take(receiver, expected.len()).await?;
+    super::say(&format!("  {who} gets {numbers:?}"))?;
+    if numbers == expected { Ok(()) } else { Err(format!("expected {expected:?}").into()) }
 }
 
 /// The number of a message that came.

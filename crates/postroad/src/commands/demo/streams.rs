@@ -10,20 +10,16 @@ use postroad_model::definition::StreamSettings;
 use postroad_model::settings::QueueSettings;
 use postroad_rfh::Version;
 use std::error::Error;
-use std::time::Duration;
 
 /// The topic strings that the stream has, one after the other.
 const STRINGS: [&str; 2] = ["Sport", "xyz"];
 const TOPIC: &str = "Soccer/Results";
-/// How long a publication may take before the demonstration gives up.
-const PATIENCE: Duration = Duration::from_secs(10);
 
 /// Runs the demonstration.
 pub(super) fn run() -> Result<(), Box<dyn Error>> {
     say(
         "One application uses queued publish/subscribe through the queue 'Sport'. The other uses topics directly.",
     )?;
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     for string in STRINGS {
         let mut network = Network::new()?;
         let stream = StreamSettings { topic_string: string.to_owned() };
@@ -31,10 +27,7 @@ pub(super) fn run() -> Result<(), Box<dyn Error>> {
             vec![Definition::new("RESULTS", &QueueSettings::default()), Definition::new("Sport", &stream)];
         network.start("demo", definitions)?;
         say(&format!("\nStream Sport, with the topic string '{string}':"))?;
-        let shown =
-            runtime.block_on(async { tokio::time::timeout(PATIENCE, exchange(&network, string)).await });
-        network.stop()?;
-        shown.map_err(|_| "timed out waiting for a publication")??;
+        network.play(async |network| exchange(network, string).await)?;
     }
     say("\nNeither application was changed, and neither needs to know the topic string.")?;
     Ok(())
