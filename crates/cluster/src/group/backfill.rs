@@ -68,6 +68,11 @@ impl Group {
             progress.next_idx = common + 1;
             self.backfills.remove(&member);
         } else if !self.plan_backfill(member, common) {
+            if self.is_at_active_site(member)
+                && self.throttle.as_ref().is_some_and(|it| it.has_snapshot(common))
+            {
+                self.note_overrun();
+            }
             self.tell_to_fetch(member);
         }
     }
@@ -98,6 +103,7 @@ impl Group {
         let since = self.transfer.filter(|_| self.has_transfer()).map_or(self.now, |transfer| transfer.since);
         self.transfer =
             Some(Transfer { since, until: self.now + START_MS + READING_BACK * (self.now - since) });
+        self.begin_attempt();
     }
 
     /// Whether the receiver of a snapshot may still need the entries behind it.

@@ -7,6 +7,7 @@ mod idle;
 mod probes;
 mod reports;
 mod sites;
+mod throttle;
 mod timing;
 
 pub use backfill::Missing;
@@ -127,6 +128,7 @@ pub struct Group {
     /// The leader's packet with the shortest delay: its term, when it was sent by the leader's clock, and when it came.
     fastest: Option<(u64, u64, u64)>,
     backfills: BTreeMap<MemberId, backfill::Backfill>,
+    throttle: Option<throttle::Throttle>,
 }
 
 impl std::fmt::Debug for Group {
@@ -208,6 +210,7 @@ impl Group {
             complete_at: None,
             fastest: None,
             backfills: BTreeMap::new(),
+            throttle: None,
             members: saved.members,
         };
         if group.is_alone() {
@@ -245,6 +248,7 @@ impl Group {
         self.tell_disks();
         self.measure_lag();
         self.measure_health();
+        self.review_throttle();
     }
 
     /// Forgets the entries that nobody will ask for, and those beyond the limit. While all members keep up, the same few
@@ -461,8 +465,12 @@ impl Group {
         if self.leading() != Some(term) {
             return Err(Deposed);
         }
-        let entry = RaftEntry { data, ..RaftEntry::default() };
-        self.step_proposal(entry)
+        let bytes = data.len() as u64;
+        let index = self.step_proposal(RaftEntry { data, ..RaftEntry::default() })?;
+        if let Some(throttle) = &mut self.throttle {
+            throttle.note_entry(index, bytes, self.now);
+        }
+        Ok(index)
     }
 
     fn step_proposal(&mut self, entry: RaftEntry) -> Result<u64, Deposed> {

@@ -47,6 +47,7 @@ pub(crate) struct Retention {
     needed_from: Option<u64>,
     has_transfer: bool,
     holds: Vec<Weak<Hold>>,
+    has_revoked: bool,
 }
 
 impl Retention {
@@ -80,6 +81,11 @@ impl Retention {
         !self.holds.is_empty()
     }
 
+    /// Whether a hold was revoked since the last call.
+    pub(crate) fn take_revoked(&mut self) -> bool {
+        std::mem::take(&mut self.has_revoked)
+    }
+
     /// Takes out the segments that are not kept any more, the oldest first.
     fn release(&mut self, headroom: Option<u64>, is_full: bool) -> Vec<u64> {
         let holds: Vec<_> = self.holds.iter().filter_map(Weak::upgrade).collect();
@@ -89,7 +95,7 @@ impl Retention {
         let released = self.kept.extract_if(.., |number, size| {
             let mut holders = holds.iter().filter(|hold| hold.segments.contains(number));
             if is_full {
-                holders.for_each(|hold| hold.is_revoked.store(true, Ordering::SeqCst));
+                holders.for_each(|hold| self.has_revoked |= !hold.is_revoked.swap(true, Ordering::SeqCst));
                 return true;
             }
             let is_needed = bytes <= most && self.needed_from.is_some_and(|first| *number >= first);

@@ -53,6 +53,9 @@ impl Replica {
     pub(crate) fn tick(&mut self, now: u64, log: &mut Log, engine: &Engine) {
         self.group.tick(now);
         self.group.note_journal(log.snapshot_bytes(engine), log.journal().oldest_read());
+        if log.retention.take_revoked() {
+            self.group.note_overrun();
+        }
         if log.retention.is_held() {
             self.group.note_transfer();
         }
@@ -138,7 +141,7 @@ impl Replica {
 
     /// The last step that may be confirmed, if there are more than before.
     pub(crate) fn take_safe_step(&mut self) -> Option<Step> {
-        let (safe, mut latest) = (self.group.confirmable(), None);
+        let (safe, mut latest) = (self.group.confirmable().min(self.group.last_undelayed()), None);
         while let Some((_, step)) = self.unsafe_steps.pop_front_if(|(index, _)| *index <= safe) {
             latest = Some(step);
         }

@@ -120,6 +120,8 @@ pub(crate) struct LeaderTasks {
     known: BTreeMap<MemberId, String>,
     /// The level of the records, as of the last turn.
     level: Option<u8>,
+    /// [`Group::throttled_to`], as of the last turn.
+    throttled_to: Option<u64>,
     requests: Requests,
     amendments: VecDeque<(Amendment, oneshot::Sender<()>)>,
     /// The result of the amendment that is under way.
@@ -148,6 +150,7 @@ impl LeaderTasks {
             copies: Vec::new(),
             known: BTreeMap::new(),
             level: None,
+            throttled_to: None,
             requests: Requests::default(),
             amendments: VecDeque::new(),
             amending: None,
@@ -394,6 +397,17 @@ impl LeaderTasks {
         tokio::time::sleep(Duration::from_millis(TICK_MS)).await;
     }
 
+    fn log_throttle(&mut self, rate: Option<u64>) {
+        match rate {
+            _ if std::mem::replace(&mut self.throttled_to, rate) == rate => {}
+            Some(bytes_per_second) => tracing::warn!(
+                bytes_per_second,
+                "throttling publishers until a member has caught up: its last snapshot was outdated on arrival"
+            ),
+            None => tracing::info!("publishers are no longer throttled"),
+        }
+    }
+
     /// Sends the packets that are due.
     pub(crate) fn turn(&mut self, engine: &mut DurableEngine<EffectSender>, clock: Clock) {
         let now = clock.mono();
@@ -411,6 +425,7 @@ impl LeaderTasks {
         let Some(group) = engine.group_mut() else { return };
         group.set_resources(self.transport.resources());
         self.backfills.start(group);
+        self.log_throttle(group.throttled_to());
         let packets = group.take_packets();
         if group.members().addresses != self.known {
             self.known.clone_from(&group.members().addresses);

@@ -27,6 +27,8 @@ pub(super) struct Ledger {
     pub(super) is_ending: bool,
     /// The number of messages that the consumer leaves in the queue. Without it, the backlog grows slowly.
     pub(super) backlog: Option<u64>,
+    /// The number of messages that the producer sends ahead of its confirmations. Without it, only credit limits them.
+    pub(super) window: Option<usize>,
     /// Refusals that the producer has got.
     pub(super) refused: u64,
     confirmed: BTreeSet<u64>,
@@ -229,6 +231,10 @@ impl Session {
     /// The clients' own initiative in one tick.
     fn act(&mut self, now: u64, ledger: &mut Ledger, random: &mut Random, commands: &mut Vec<Command>) {
         for _ in 0..random.below(3) {
+            let awaited = ledger.window.and_then(|window| self.sent.iter().nth_back(window));
+            if awaited > ledger.confirmed.last() {
+                break;
+            }
             let size = if ledger.is_heavy { random.below(20_000) } else { random.below(300) };
             commands.extend(self.publish(size, None, ledger).map(|(_, command)| command));
         }

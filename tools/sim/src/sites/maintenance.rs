@@ -30,7 +30,7 @@ const TINY_DISK: u64 = 4 << 20;
 type Incident = fn(&mut Cluster) -> Result<(), Violation>;
 
 /// Each incident, with the most leaders that may begin during it.
-const INCIDENTS: [(&str, Incident, usize); 8] = [
+const INCIDENTS: [(&str, Incident, usize); 9] = [
     ("slow disks", Cluster::slow_disks, 3),
     ("one slow member", Cluster::slow_member, 1),
     ("a hanging disk", Cluster::hanging_disk, 2),
@@ -39,6 +39,7 @@ const INCIDENTS: [(&str, Incident, usize); 8] = [
     ("small disks", Cluster::small_disks, 4),
     ("a full disk", Cluster::full_disk, 3),
     ("an isolated leader", Cluster::isolated_leader, 2),
+    ("a slow transfer", Cluster::slow_transfer, 4),
 ];
 
 struct Cluster {
@@ -47,7 +48,7 @@ struct Cluster {
     terms: BTreeSet<u64>,
 }
 
-/// Runs a plan. Eight consecutive seeds begin with the eight incidents.
+/// Runs a plan. Consecutive seeds begin with each incident in turn.
 #[must_use]
 pub fn run(plan: &Plan) -> Outcome {
     let mut cluster = Cluster::new(plan);
@@ -242,7 +243,8 @@ impl Cluster {
         self.serve_until(pause_ms, |world| world.ledger.surplus() > Some(0))
     }
 
-    fn small_disks(&mut self) -> Result<(), Violation> {
+    /// A minority misses more than the others have space to keep, and returns. Its snapshots take this long.
+    fn return_for_snapshot(&mut self, transfer_ms: u64) -> Result<Vec<usize>, Violation> {
         self.world.machines.iter().for_each(|machine| machine.disk.set_capacity(Some(SMALL_DISK)));
         self.build_backlog(self.takeover_ms())?;
         let (absent, refused) = (self.minority(), self.world.ledger.refused);
@@ -252,8 +254,23 @@ impl Cluster {
         if self.world.ledger.refused > refused {
             return Err(Violation::new("progress", "publishers are refused for an absent member's sake"));
         }
-        absent.iter().for_each(|at| self.world.machines[*at].hardware.transfer_ms = 2_000);
+        absent.iter().for_each(|at| self.world.machines[*at].hardware.transfer_ms = transfer_ms);
         self.start_all();
+        Ok(absent)
+    }
+
+    /// At their full rate, publishers write more during a transfer than the leader has space to keep.
+    fn slow_transfer(&mut self) -> Result<(), Violation> {
+        let transfer_ms = self.world.random.range(12_000, 20_000);
+        self.return_for_snapshot(transfer_ms)?;
+        self.world.ledger.window = Some(10);
+        self.serve_until(self.takeover_ms(), World::is_whole)?;
+        self.world.ledger.window = None;
+        Ok(())
+    }
+
+    fn small_disks(&mut self) -> Result<(), Violation> {
+        let absent = self.return_for_snapshot(2_000)?;
         self.serve(1_000, self.takeover_ms())?;
         match self.world.random.below(3) {
             0 => self.stop(self.world.leader()),
