@@ -207,6 +207,23 @@ def test_only_the_same_credentials_get_a_removed_users_subscription(make_broker,
     proves("USR-6")
 
 
+def test_a_user_is_recognised_after_the_key_of_the_fast_verifiers_is_deleted(make_broker):
+    def subscribe():
+        return broker.connect("c", user="app", password="p").receiver("pay/#", capability="topic", name="s", durable=True)
+
+    app = '[[user]]\nname = "app"\npassword = "p"\n'
+    broker = secured(make_broker, app)
+    subscribe().detach()
+    broker.connect(user="admin", password=PASSWORD).sender("topic://pay/eu").send("kept", durable=True)
+    eventually((broker.data / "users.key").exists, False, 60)
+    reload(broker)
+    assert not (broker.data / "users.key").exists()
+    for users in ("", app):
+        broker.configure(user("admin") + users)
+        broker.restart()
+    assert subscribe().accept(1) == ["kept"]
+
+
 def test_a_cluster_recognises_a_password_and_keeps_its_alarm_across_a_failover(make_broker, monkeypatch):
     def subscribe():
         return cluster.leader().connect("c", user="app", password="p").receiver("pay/#", capability="topic", name="s", durable=True)

@@ -4,7 +4,7 @@
 //! finish what is on its way to the disk, mark the clean stop.
 
 use crate::audit::{Audit, Record};
-use crate::auth::identities;
+use crate::auth::identities::{Hashed, Identities};
 use crate::auth::login::{Logins, Users};
 use crate::clock::Clock;
 use crate::cluster::fencing::Fence;
@@ -38,7 +38,7 @@ use std::future::Future;
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::sync::Arc;
 use std::thread::JoinHandle;
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{Mutex, mpsc, oneshot, watch};
 use tokio::task::{JoinError, LocalSet};
 
 /// Requests of operators that wait for the engine loop at most.
@@ -112,6 +112,7 @@ pub struct Broker {
     admin: AdminHandle,
     reloads: Option<mpsc::Receiver<ReloadCall>>,
     logins: Logins,
+    identities: Arc<Mutex<Identities>>,
     pub(crate) audit: Audit,
     /// The configuration as it was applied last.
     config: watch::Sender<Config>,
@@ -159,10 +160,13 @@ impl Broker {
         Begun { storage, journal, clock, bound, leading, founder }: Begun,
     ) -> Result<Self, ServeError> {
         let Storage { mut engine, writer, reader, recovered } = storage;
+        let mut identities = Identities::new(config.data_dir.clone());
         // The definitions of a cluster were made once for all members.
         let (applied, users, leader, gate) = match leading {
             Some(Leading { leader, gate, users }) => (gate.last_reload(), users, Some(leader), Some(gate)),
-            None => (define(&mut engine, config, clock.now())?, Users::read(config)?, None, None),
+            None => {
+                (define(&mut engine, config, &mut identities, clock.now())?, Users::read(config)?, None, None)
+            }
         };
         let made = prepare(&mut engine, config, clock.now())?;
         let certificates = Certificates::watched(&config.tls)?;
@@ -207,7 +211,11 @@ impl Broker {
         let engine_task = EngineLoop::new(engine, writer, helpers, clock, inbox, admin_inbox, journal);
         let engine_task = engine_task.with_members(leader);
         let (report, ended) = oneshot::channel();
-        let operators = (Operators { admin: admin.clone(), info, asked, applied }, audit_writer);
+        let identities = Arc::new(Mutex::new(identities));
+        let operators = (
+            Operators { admin: admin.clone(), info, asked, applied, identities: Arc::clone(&identities) },
+            audit_writer,
+        );
         let threads =
             spawn_threads(config, engine_thread, bound, engine_task, (reactor, dials), operators, report)?;
         tracing::info!(broker = %config.broker.name, %compatibility, frames = recovered.frames, took_ms = clock.mono(), "started");
@@ -219,6 +227,7 @@ impl Broker {
             admin,
             reloads: Some(reloads),
             logins,
+            identities,
             audit,
             config: watch::Sender::new(config.clone()),
             gate,
@@ -261,10 +270,11 @@ impl Broker {
     pub(crate) async fn redefine_with(&self, file: &Config, flags: ReloadFlags) -> Result<Reload, String> {
         let config = &self.with_compatibility(file);
         let certificates = Certificates::read(&config.tls).map_err(|error| error.to_string())?;
+        let mut identities = self.identities.lock().await;
         let (config, users) = match &self.gate {
             None => {
                 let users = Users::read(config).map_err(|error| error.to_string())?;
-                self.identify_users(config, None).await?;
+                self.identify_users(&mut identities, config, None).await?;
                 (file.clone(), users)
             }
             Some(gate) => {
@@ -278,7 +288,7 @@ impl Broker {
                 // The users that this file removes may have no verifier yet, if an earlier release added them.
                 let mut hashed = gate.transport().common().settings.users.clone();
                 hashed.extend(settings.users.clone());
-                self.identify_users(config, Some(&hashed)).await?;
+                self.identify_users(&mut identities, config, Some(&hashed)).await?;
                 let amended = gate.amend(Amendment::Settings(Box::new(settings.clone()))).await;
                 amended.ok_or("the members have not confirmed the new settings: reload again")?;
                 (Config { broker: settings.broker_of(config), ..settings.at(config) }, settings.logins())
@@ -303,14 +313,18 @@ impl Broker {
     }
 
     /// Gives returning users their sessions before they can log in: a client that came earlier would begin a new one.
-    async fn identify_users(&self, file: &Config, hashed: Option<&identities::Hashed>) -> Result<(), String> {
+    async fn identify_users(
+        &self,
+        identities: &mut Identities,
+        file: &Config,
+        hashed: Option<&Hashed>,
+    ) -> Result<(), String> {
         if self.logins.is_open() {
             return Ok(());
         }
-        let file = Config { data_dir: self.config.borrow().data_dir.clone(), ..file.clone() };
         let removed =
             self.admin.ask(postroad_api::ask::removed_users()).await.map_err(|error| error.to_string())?;
-        let request = identities::identify(&file, hashed, removed).map_err(|error| error.to_string())?;
+        let request = identities.identify(file, hashed, removed).map_err(|error| error.to_string())?;
         self.admin.ask(request).await.map_err(|error| error.to_string())
     }
 
@@ -566,13 +580,14 @@ struct Operators {
     asked: mpsc::UnboundedReceiver<RemoteRequest>,
     /// The effect of the file at the start.
     applied: Reload,
+    identities: Arc<Mutex<Identities>>,
 }
 
 /// Serves operators: those who come to the HTTP listeners, and those of other brokers, who come over links.
 async fn serve_http(
     bound: Vec<Bound>,
     places: Places,
-    Operators { admin: handle, info, asked, applied }: Operators,
+    Operators { admin: handle, info, asked, applied, identities }: Operators,
     certificates: Certificates,
     sockets: mpsc::UnboundedSender<Upgraded>,
     stop: watch::Receiver<bool>,
@@ -584,6 +599,7 @@ async fn serve_http(
         stop.clone(),
     ));
     crate::tasks::spawn_local(info.logins.clone().tell_sources());
+    crate::tasks::spawn_local(Identities::keep_hashing(identities, handle.clone()));
     // A first start would list the whole file.
     let effect = Reload { created: Vec::new(), ..applied };
     let audit = info.audit.clone();

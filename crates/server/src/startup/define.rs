@@ -1,7 +1,7 @@
 //! The definitions of the configuration file: applied at a start, on SIGHUP and by `config reload`, always in the same way.
 
 use crate::ServeError;
-use crate::auth::identities;
+use crate::auth::identities::Identities;
 use crate::auth::link_files::LinkFiles;
 use crate::auth::login::Users;
 use crate::auth::passwords::Code as PasswordCode;
@@ -291,11 +291,12 @@ pub(super) fn proposal(file: &Arc<Declared>, flags: ReloadFlags) -> Proposal {
 pub(crate) fn define(
     engine: &mut DurableEngine<EffectSender>,
     config: &Config,
+    identities: &mut Identities,
     now: Now,
 ) -> Result<Reload, ServeError> {
     if config.security.mode == SecurityMode::Secure && !config.development {
         let removed = ask_early(engine, now, ask::removed_users())?.and_then(Result::ok).unwrap_or_default();
-        reply_early(engine, now, identities::identify(config, None, removed)?.request)?;
+        reply_early(engine, now, identities.identify(config, None, removed)?.request)?;
     }
     let applied = apply(config, &config.broker, ReloadFlags::default(), async |request| {
         reply_early(engine, now, request)
