@@ -322,3 +322,16 @@ def test_the_removal_of_a_retained_publication_stays_at_a_channel_that_does_not_
     await_idle(near, far)
     assert far.connect().receiver("topic://news/#").accept(1) == ["B"]
     proves("INT-19")
+
+
+def test_the_explanation_names_remote_wildcard_subscribers_while_they_get_events(make_broker):
+    near, far = make_broker(name="A"), make_broker(name="B")
+    near.channels("t/off", can_send=False)
+    near.channels("t/unset")
+    near.link(far)
+    receiver = far.connect().receiver("topic://t/#")
+    await_idle(near, far)
+    for name in ("t/off", "t/unset"):
+        near.connect().sender(name).send(name)
+        assert ("wildcard" in near.cli("interest", "explain", name, "--to", "B").stdout) == (name == "t/unset")
+    assert receiver.accept(1) == ["t/unset"]

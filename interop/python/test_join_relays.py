@@ -32,3 +32,31 @@ def test_retiring_a_relay_sends_its_in_doubt_events_over_its_replacement(make_br
     before.link(destination)
     assert destination.connect().receiver("orders").accept(5) == [0, 1, 2, 3, 4]
     proves("NET-1308")
+
+
+def test_in_doubt_events_take_the_other_relay_and_arrive_once_and_in_order(make_broker):
+    source, relay, spare, destination = brokers = [make_broker(name=name) for name in "SRXD"]
+    for end in (source, destination):
+        end.link(relay)
+        end.link(spare, cost=2)
+    source.channels("sales")
+    destination.queues("orders")
+    await_idle(*brokers)
+    source.join("sales", "orders@D")
+    sender = source.connect().sender("sales")
+    sender.send(0, durable=True)
+    await_idle(*brokers)
+    relay.process.send_signal(signal.SIGSTOP)
+    sender.send_all([1, 2, 3], durable=True)
+    eventually(lambda: source.show("links", "R")["given"], 3)
+    source.api.must("PATCH", "links", "R", body={"enabled": False})
+    sender.send(4, durable=True)
+    eventually(lambda: destination.depth("orders", "queues"), 5)
+    # The relay now reads its copies from the socket.
+    relay.process.send_signal(signal.SIGCONT)
+    source.api.must("PATCH", "links", "R", body={"enabled": True})
+    await_idle(*brokers)
+    sender.send(5, durable=True)
+    await_idle(*brokers)
+    assert [message.body for message in destination.connect().receiver("orders").drain()] == [0, 1, 2, 3, 4, 5]
+    proves("NET-1308")

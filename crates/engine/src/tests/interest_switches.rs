@@ -152,19 +152,3 @@ fn retained_publications_and_the_backlog_of_a_network_subscription_stay_at_a_cha
          a: got D = 1",
     );
 }
-
-#[test]
-fn the_explanation_names_remote_wildcard_subscribers_while_they_get_events() {
-    for send in [None, Some(false)] {
-        let mut net = linked(&[(0, 1)]);
-        define(&mut net, 0, "t/a", send, None);
-        let got = if send.is_none() { "1" } else { "" };
-        play(&mut net, &format!("b: consume W topic://t/#\npass 2\na: publish t/a 1\nb: got W = {got}"));
-        let request = InterestRequest::Explain { channel: "t/a".into(), from: None, to: "b".into() };
-        let Ok(Response::ExplainedInterest(explained)) = net.brokers[0].ask(Request::Interest(request))
-        else {
-            panic!("no explanation")
-        };
-        assert_eq!(explained.conditions.iter().any(|it| it.condition.contains("wildcard")), send.is_none());
-    }
-}
