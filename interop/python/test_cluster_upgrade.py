@@ -117,6 +117,26 @@ if BEFORE_VERSION == "0.5":
         assert (depth - producer.confirmed, c.leader().depth("bulk", "queues")) in ((0, 140), (1, 140))
         assert [int(body.strip()) for body in c.leader().connect().receiver("q").accept(depth)] == list(range(depth))
 
+    def test_a_reload_after_the_upgrade_lifts_the_size_limit(make_broker):
+        def make_member(words):
+            member = make_broker(arguments=words, start=False)
+            member.program = BEFORE
+            return member.start()
+
+        def send():
+            return c.followers()[0].cli("send", "q", "--size", str(17 << 20)).returncode
+
+        c = Cluster(make_member)
+        c.leader().queues("q")
+        assert send() == 1
+        for member in c.members:
+            assert member.stop() == 0
+            member.program = BINARY
+            member.start()
+            c.await_whole()
+        assert c.leader().cli("config", "reload").returncode == 0
+        assert (send(), c.leader().depth("q", "queues")) == (0, 1)
+
 
 if BEFORE_VERSION == "0.4":
 
