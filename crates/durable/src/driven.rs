@@ -145,6 +145,20 @@ impl Driven {
         self.engine.draft_checkpoint()
     }
 
+    /// As [`Engine::advance_draft`].
+    pub(crate) fn advance_draft(&mut self) -> bool {
+        self.engine.advance_draft()
+    }
+
+    /// Completes a checkpoint, however much of it is left to encode.
+    pub(crate) fn finish_draft(&mut self) -> Snapshot {
+        loop {
+            if let Some(snapshot) = self.draft_checkpoint() {
+                return snapshot;
+            }
+        }
+    }
+
     /// As [`Engine::drop_draft`].
     pub(crate) fn drop_draft(&mut self) {
         self.engine.drop_draft();

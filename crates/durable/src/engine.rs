@@ -80,6 +80,8 @@ pub struct DurableEngine<R> {
     checkpoints: u64,
     /// The next turn encodes more of a checkpoint.
     is_drafting: bool,
+    /// The draft is also needed for a copy of the state.
+    pub(crate) is_copying: bool,
     /// Nothing is moved any more: the end is near.
     ending: bool,
     /// Reused from turn to turn.
@@ -107,6 +109,7 @@ impl<R> DurableEngine<R> {
             next_reply: 1,
             checkpoints: 0,
             is_drafting: false,
+            is_copying: false,
             ending: false,
             out: Output::default(),
         }
@@ -213,7 +216,7 @@ impl<R> DurableEngine<R> {
         self.reclaim_space(false);
         if !self.ending && self.log.wants_checkpoint(self.engine.engine().live_segments()) {
             self.checkpoint()?;
-        } else if self.log.waiting() == 0 {
+        } else if self.log.waiting() == 0 && !self.is_copying {
             self.engine.drop_draft();
         }
         for (after, effect) in self.out.effects.drain(..) {
@@ -495,7 +498,13 @@ impl<R> DurableEngine<R> {
     /// The monotonic time at which [`Self::run`] is to be called next, if nothing else happens before.
     #[must_use]
     pub fn next_deadline(&self) -> Option<u64> {
-        if self.is_drafting || self.log.is_pausing() { Some(0) } else { self.engine.engine().next_deadline() }
+        if self.has_encoding_work() { Some(0) } else { self.engine.engine().next_deadline() }
+    }
+
+    /// Whether the next turn goes on with a checkpoint or a copy of the state.
+    #[must_use]
+    pub const fn has_encoding_work(&self) -> bool {
+        self.is_drafting || self.is_copying || self.log.is_pausing()
     }
 
     /// Connections that are registered.

@@ -1,6 +1,7 @@
 //! Which events of a channel have which values of its publish keys, so that a newer one can replace them.
 
 use crate::MAP_ENTRY_BYTES;
+use crate::checkpoint::TrackedMap;
 use postroad_model::id::EventId;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -10,7 +11,7 @@ pub struct Keys {
     /// For each key and value the events that have it, oldest first.
     holders: BTreeMap<(String, String), VecDeque<EventId>>,
     /// The values of each event.
-    of_events: BTreeMap<EventId, Vec<(String, String)>>,
+    of_events: TrackedMap<EventId, Vec<(String, String)>>,
     /// Bytes of memory that they take.
     memory: u64,
 }
@@ -57,10 +58,10 @@ impl Keys {
     /// The channel has only these keys now.
     pub fn keep_only(&mut self, names: &BTreeSet<&str>) {
         self.holders.retain(|(name, _), _| names.contains(name.as_str()));
-        for values in self.of_events.values_mut() {
+        for values in self.of_events.change_all().values_mut() {
             values.retain(|(name, _)| names.contains(name.as_str()));
         }
-        self.of_events.retain(|_, values| !values.is_empty());
+        self.of_events.change_all().retain(|_, values| !values.is_empty());
         self.memory = self.of_events.values().flatten().map(memory_of).sum();
     }
 
@@ -69,9 +70,9 @@ impl Keys {
         self.memory
     }
 
-    /// Every event that has values, in ascending order.
-    pub fn iter(&self) -> impl Iterator<Item = (EventId, &Vec<(String, String)>)> {
-        self.of_events.iter().map(|(&event, values)| (event, values))
+    /// The values of every event that has any.
+    pub const fn of_events(&self) -> &TrackedMap<EventId, Vec<(String, String)>> {
+        &self.of_events
     }
 }
 

@@ -8,6 +8,7 @@
 //! | [`cursor`], [`values`] | The position of a consumer that skips messages, and the index by which a selector skips them unread |
 //! | [`origins`], [`message_ids`] | Duplicate detection by origin, and by the publisher's message-id |
 //! | [`copies`], [`keys`], [`lifetimes`] | Indexes of events by origin, by publish key and by expiry time |
+//! | [`checkpoint`] | Encodes these collections in slices, while they change |
 //! | [`id_set`], [`ranges`] | Compact sets of event ids |
 //!
 //! Every type has private fields and keeps its own invariants and byte accounts. Debug builds assert the invariants, so the
@@ -17,6 +18,7 @@
 //! reports what the journal has written, and reads evicted bodies back.
 
 pub mod bodies;
+pub mod checkpoint;
 pub mod copies;
 pub mod cursor;
 pub mod durations;

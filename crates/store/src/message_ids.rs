@@ -1,18 +1,34 @@
 //! The message-ids that a store has seen lately, for `publisher_dedupe = "message-id"` (DUP-11).
 
 use crate::MAP_ENTRY_BYTES;
-use postroad_model::id::{EventId, WallMs};
-use std::collections::{BTreeMap, VecDeque};
+use crate::checkpoint::{Sink, TrackedMap};
+use postroad_model::id::{EventId, StoreKey, WallMs};
+use postroad_record::Record;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// Bytes of a message-id that is remembered.
 pub const MAX_KNOWN_ID: usize = 1_024;
+/// Entries in one block. Blocks keep the list from being copied as it grows.
+const BLOCK: usize = 32;
+/// Expired ids that each new one removes at most. After a pause, a whole window may have expired.
+const FORGOTTEN_PER_ID: usize = 16;
+
+#[derive(Debug)]
+struct Remembered {
+    id: Arc<str>,
+    seen: Seen,
+}
 
 /// Message-ids within a window of time.
-#[derive(Clone, Debug, Default)]
+#[derive(Debug, Default)]
 pub struct MessageIds {
-    seen: BTreeMap<Arc<str>, Seen>,
-    by_age: VecDeque<(WallMs, Arc<str>)>,
+    /// The position of the latest entry of each id.
+    positions: BTreeMap<Arc<str>, usize>,
+    /// The entries by position, oldest first. Forgotten ones are `None`.
+    blocks: TrackedMap<usize, Vec<Option<Remembered>>>,
+    /// The positions in use.
+    used: std::ops::Range<usize>,
     /// Bytes of memory that they take.
     memory: u64,
 }
@@ -50,44 +66,56 @@ impl Seen {
     pub const fn has_moved(&self) -> bool {
         self.has_moved
     }
+
+    const fn is_within(&self, now: WallMs, window_ms: u64) -> bool {
+        now.saturating_sub(self.at) <= window_ms
+    }
 }
 
 impl MessageIds {
     /// The event that this message-id became, if it was seen within the window before `now`.
     #[must_use]
     pub fn find(&self, message_id: &str, now: WallMs, window_ms: u64) -> Option<EventId> {
-        let seen = self.seen.get(message_id)?;
-        (now.saturating_sub(seen.at) <= window_ms).then_some(seen.event)
+        self.seen(message_id, now, window_ms).map(|seen| seen.event)
     }
 
     /// The same with all that is known of the event.
     pub fn seen(&self, message_id: &str, now: WallMs, window_ms: u64) -> Option<Seen> {
-        self.seen.get(message_id).copied().filter(|seen| now.saturating_sub(seen.at) <= window_ms)
+        self.at(*self.positions.get(message_id)?).filter(|seen| seen.is_within(now, window_ms))
     }
 
     /// An event with this message-id has gone on to another broker, or may have.
     pub fn note_moved(&mut self, message_id: &str, event: EventId) {
-        if let Some(seen) = self.seen.get_mut(message_id).filter(|seen| seen.event == event) {
+        let Some(&position) = self.positions.get(message_id) else { return };
+        if let Some(seen) = self.at_mut(position).filter(|seen| seen.event == event) {
             seen.has_moved = true;
         }
     }
 
-    /// Remembers a message-id, and forgets those that are older than the window.
+    /// Remembers a message-id, and forgets some that are older than the window.
     pub fn remember(&mut self, message_id: &str, seen: Seen, window_ms: u64) {
-        let is_same = |known: &Seen| Seen { has_moved: seen.has_moved, ..*known } == seen;
-        let known = self.seen.get(message_id);
-        if known.is_some_and(|known| is_same(known) || (known.at, known.event) > (seen.at, seen.event)) {
-            // A checkpoint says it twice: by itself and with the event.
-            return;
+        if let Some(known) =
+            self.positions.get(message_id).copied().and_then(|position| self.at_mut(position))
+        {
+            let is_same = Seen { has_moved: seen.has_moved, ..*known } == seen;
+            if is_same || (known.at, known.event) > (seen.at, seen.event) {
+                // A checkpoint says it twice: by itself and with the event.
+                return;
+            }
+            if known.at == seen.at {
+                // A message that moves may be stored twice within a millisecond.
+                *known = seen;
+                return;
+            }
+            // Checkpoints have only the latest entry.
+            known.durable = false;
         }
-        let message_id: Arc<str> = Arc::from(message_id);
-        // A message that moves may be stored twice within a millisecond.
-        if known.is_none_or(|known| known.at < seen.at) {
-            self.by_age.push_back((seen.at, message_id.clone()));
-            self.memory += MAP_ENTRY_BYTES + message_id.len() as u64;
-        }
-        self.seen.insert(message_id, seen);
-        self.forget_old(seen.at, window_ms);
+        let id: Arc<str> = Arc::from(message_id);
+        self.memory += MAP_ENTRY_BYTES + id.len() as u64;
+        self.positions.insert(Arc::clone(&id), self.used.end);
+        self.blocks.entry(self.used.end / BLOCK).or_default().push(Some(Remembered { id, seen }));
+        self.used.end += 1;
+        self.forget_old(seen.at, window_ms, FORGOTTEN_PER_ID);
     }
 
     /// Bytes of memory that they take.
@@ -98,34 +126,63 @@ impl MessageIds {
     /// Whether [`Self::forget_old`] has anything to forget.
     #[must_use]
     pub fn has_old(&self, now: WallMs, window_ms: u64) -> bool {
-        self.by_age.front().is_some_and(|(seen_at, _)| now.saturating_sub(*seen_at) > window_ms)
+        self.at(self.used.start).is_some_and(|seen| !seen.is_within(now, window_ms))
     }
 
-    /// Forgets the ids that are older than the window before `now`.
-    pub fn forget_old(&mut self, now: WallMs, window_ms: u64) {
-        while let Some((seen_at, _)) = self.by_age.front() {
-            if now.saturating_sub(*seen_at) <= window_ms {
-                return;
+    /// Forgets up to `most` ids that are older than the window before `now`. Returns their number.
+    pub fn forget_old(&mut self, now: WallMs, window_ms: u64, most: usize) -> usize {
+        let mut forgotten = 0;
+        while forgotten < most
+            && self.has_old(now, window_ms)
+            && let Some(position) = self.used.next()
+        {
+            if let Some(old) = self.blocks[&(position / BLOCK)][position % BLOCK].take() {
+                self.memory -= MAP_ENTRY_BYTES + old.id.len() as u64;
+                // The id may have come again since: then its newer entry stands further back.
+                if self.positions.get(&old.id) == Some(&position) {
+                    self.positions.remove(&old.id);
+                }
             }
-            let Some((seen_at, old)) = self.by_age.pop_front() else { return };
-            self.memory -= MAP_ENTRY_BYTES + old.len() as u64;
-            // The id may have come again since: then its newer entry stands further back.
-            if self.seen.get(&old).is_some_and(|latest| latest.at == seen_at) {
-                self.seen.remove(&old);
+            if self.used.start.is_multiple_of(BLOCK) {
+                self.blocks.pop_first();
             }
-            debug_assert!(self.seen.len() <= self.by_age.len(), "every message id must be in the age index");
-            debug_assert_eq!(self.by_age.is_empty(), self.memory == 0);
+            forgotten += 1;
         }
+        debug_assert!(self.positions.len() <= self.used.len(), "every message id must be in the age index");
+        debug_assert_eq!(self.used.is_empty(), self.memory == 0);
+        forgotten
     }
 
     /// Those that became events on disk no longer than the window before `now`, oldest first.
     pub fn durable(&self, now: WallMs, window_ms: u64) -> impl Iterator<Item = (&str, Seen)> + '_ {
-        self.by_age.iter().filter_map(move |(at, id)| {
-            let seen = *self.seen.get(id)?;
-            let counts = seen.durable && seen.at == *at && now.saturating_sub(seen.at) <= window_ms;
-            counts.then_some((&**id, seen))
-        })
+        self.blocks.values().flat_map(move |block| durable_in(block, now, window_ms))
     }
+
+    /// Describes the records of a checkpoint. It may keep ids that expire while it is encoded, which lookups ignore.
+    pub fn checkpoint(&self, store: StoreKey, now: WallMs, window_ms: u64, sink: &mut Sink<'_>) {
+        sink.each(&self.blocks, |_, block, emit| {
+            for (id, Seen { event, at, .. }) in durable_in(block, now, window_ms) {
+                emit(Record::MessageIdSeen { store, message_id: id.to_owned(), event, at });
+            }
+        });
+    }
+
+    fn at(&self, position: usize) -> Option<Seen> {
+        Some(self.blocks.get(&(position / BLOCK))?.get(position % BLOCK)?.as_ref()?.seen)
+    }
+
+    fn at_mut(&mut self, position: usize) -> Option<&mut Seen> {
+        Some(&mut self.blocks.get_mut(&(position / BLOCK))?.get_mut(position % BLOCK)?.as_mut()?.seen)
+    }
+}
+
+fn durable_in(
+    block: &[Option<Remembered>],
+    now: WallMs,
+    window_ms: u64,
+) -> impl Iterator<Item = (&str, Seen)> {
+    let all = block.iter().flatten().map(|entry| (&*entry.id, entry.seen));
+    all.filter(move |(_, seen)| seen.durable && seen.is_within(now, window_ms))
 }
 
 #[cfg(test)]
@@ -141,7 +198,7 @@ mod tests {
         assert_eq!(ids.find("x", 1_500, 500), Some(1));
         assert_eq!(ids.find("x", 1_501, 500), None);
         ids.remember("y", seen(2, 2_000), 500);
-        assert_eq!(ids.seen.len(), 1, "x is gone from memory too");
+        assert_eq!(ids.positions.len(), 1, "x is gone from memory too");
         assert_eq!(ids.durable(2_100, 500).collect::<Vec<_>>(), [("y", seen(2, 2_000))]);
     }
 

@@ -4,8 +4,9 @@
 //! few, else a bitmap, and nothing but a range of block numbers once a block is full. Blocks that are old, far below the
 //! newest id and not full may be forgotten; what can't be judged after that is told apart from what is new.
 
+use crate::checkpoint::{Sink, TrackedMap};
 use crate::ranges::RangeSet;
-use postroad_model::id::{EventId, Origin, StoreUid, WallMs};
+use postroad_model::id::{EventId, Origin, StoreKey, StoreUid, WallMs};
 use postroad_model::settings::DedupeSettings;
 use postroad_record::{self as record, KnownOrigins};
 use std::collections::BTreeMap;
@@ -33,9 +34,9 @@ pub enum Verdict {
 }
 
 /// Everything that one store has taken.
-#[derive(Clone, Debug, Default)]
+#[derive(Debug, Default)]
 pub struct Origins {
-    by_store: BTreeMap<StoreUid, Taken>,
+    by_store: TrackedMap<StoreUid, Taken>,
 }
 
 impl Origins {
@@ -72,7 +73,7 @@ impl Origins {
     /// Remembers that `origin` was taken at `at`, and forgets what the window no longer covers (DUP-6).
     pub fn take(&mut self, origin: Origin, at: WallMs, window: &DedupeSettings) {
         if self.is_full_for(origin.store) {
-            self.by_store.retain(|_, taken| !taken.is_silent(at, window));
+            self.by_store.change_all().retain(|_, taken| !taken.is_silent(at, window));
         }
         let taken = self.by_store.entry(origin.store).or_default();
         taken.insert(origin.event, at);
@@ -94,7 +95,14 @@ impl Origins {
         self.by_store.insert(store, Taken::of(known));
     }
 
-    /// The known numbers of each origin store, for a checkpoint.
+    /// Describes the records of a checkpoint.
+    pub fn checkpoint(&self, store: StoreKey, sink: &mut Sink<'_>) {
+        sink.each(&self.by_store, |&origin, taken, emit| {
+            emit(record::Record::OriginsKnown { store, origin, known: taken.known() });
+        });
+    }
+
+    /// The known numbers of each origin store.
     pub fn known(&self) -> impl Iterator<Item = (StoreUid, KnownOrigins)> + '_ {
         self.by_store.iter().map(|(uid, taken)| (*uid, taken.known()))
     }

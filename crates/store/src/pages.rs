@@ -1,6 +1,7 @@
 //! Paged tables. A page is *hot* (unpacked, a structure) or *cold* (packed, bytes). A clock algorithm packs the hot pages that
 //! were not used since its last pass. Cold pages stay in memory and are only much smaller, so no access does I/O (ADR 0005).
 
+use crate::checkpoint::{Collection, Tracker};
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -21,7 +22,7 @@ pub(crate) struct Frozen {
     pub(crate) bytes: Box<[u8]>,
     /// How many of the bytes are durable columns.
     pub(crate) durable: usize,
-    /// Everything in the page is on disk.
+    /// Every event in the page is on disk, or every body has a holder on disk.
     pub(crate) all_on_disk: bool,
     /// How many bytes at the end were added while the page lay cold.
     pub(crate) appended: usize,
@@ -62,13 +63,11 @@ pub(crate) struct Leaf<P> {
     /// The same as bytes, unless the hot form was changed.
     cold: Option<Frozen>,
     used: Cell<bool>,
-    /// The checkpoint that is being encoded has the page as it is.
-    is_in_checkpoint: bool,
 }
 
 impl<P> Default for Leaf<P> {
     fn default() -> Self {
-        Self { hot: OnceCell::new(), cold: None, used: Cell::new(false), is_in_checkpoint: false }
+        Self { hot: OnceCell::new(), cold: None, used: Cell::new(false) }
     }
 }
 
@@ -90,7 +89,6 @@ impl<P: Freeze + Default> Leaf<P> {
     /// The page, to change it. `became_hot` is called if it was cold.
     fn change(&mut self, became_hot: impl FnOnce(Option<&Frozen>)) -> &mut P {
         self.used.set(true);
-        self.is_in_checkpoint = false;
         if self.cold.is_some() || self.hot.get().is_none() {
             self.drop_cold(became_hot);
         }
@@ -156,6 +154,7 @@ pub(crate) struct Pages<P> {
     hot: Hot,
     /// Hot pages that are kept.
     limit: usize,
+    tracker: Tracker<u64>,
 }
 
 /// The numbers of the hot pages, in the order of their turns. So it takes no time to find them among many cold ones: a
@@ -185,6 +184,7 @@ impl<P: Freeze + Default> Pages<P> {
             first: 0,
             hot: Hot { numbers: RefCell::new(VecDeque::new()), growth: None },
             limit,
+            tracker: Tracker::new(),
         }
     }
 
@@ -234,6 +234,7 @@ impl<P: Freeze + Default> Pages<P> {
     #[inline]
     pub(crate) fn change(&mut self, number: u64) -> Option<&mut P> {
         let at = self.find(number).ok()?;
+        self.tracker.note(&number);
         Some(self.pages[at].1.change(|cold| self.hot.add(number, cold)))
     }
 
@@ -243,11 +244,13 @@ impl<P: Freeze + Default> Pages<P> {
         let at = self.find(number).ok()?;
         let leaf = &mut self.pages[at].1;
         leaf.if_hot()?;
+        self.tracker.note(&number);
         Some(leaf.change(|_| {}))
     }
 
     /// The page with this number, made if it is not there, to put something into.
     pub(crate) fn make(&mut self, number: u64) -> &mut P {
+        self.tracker.note(&number);
         let at = self.find(number).unwrap_or_else(|at| {
             self.pages.insert(at, (number, Leaf::default()));
             self.note_first();
@@ -260,6 +263,7 @@ impl<P: Freeze + Default> Pages<P> {
     pub(crate) fn push(&mut self, number: u64, frozen: impl FnOnce() -> Frozen) -> bool {
         let is_last = self.pages.back().is_none_or(|&(last, _)| last < number);
         if is_last {
+            self.tracker.note(&number);
             self.pages.push_back((number, Leaf::of(frozen())));
             self.note_first();
         }
@@ -269,6 +273,7 @@ impl<P: Freeze + Default> Pages<P> {
     /// Forgets the page with this number, which is empty.
     pub(crate) fn remove(&mut self, number: u64) {
         if let Ok(at) = self.find(number) {
+            self.tracker.note(&number);
             self.pages.remove(at);
             self.note_first();
         }
@@ -303,21 +308,14 @@ impl<P: Freeze + Default> Pages<P> {
 
     /// The page with this number, whether it is hot or not, to change it.
     pub(crate) fn leaf_mut(&mut self, number: u64) -> Option<&mut Leaf<P>> {
+        self.tracker.note(&number);
+        self.leaf_to_cool(number)
+    }
+
+    /// Packing a page does not change its records.
+    fn leaf_to_cool(&mut self, number: u64) -> Option<&mut Leaf<P>> {
         let at = self.find(number).ok()?;
         Some(&mut self.pages[at].1)
-    }
-
-    /// A new checkpoint has none of the pages.
-    pub(crate) fn begin_checkpoint(&mut self) {
-        self.pages.iter_mut().for_each(|(_, leaf)| leaf.is_in_checkpoint = false);
-    }
-
-    /// The first page from this number on that the checkpoint lacks, or that has changed since. The caller encodes it.
-    pub(crate) fn next_for_checkpoint(&mut self, number: u64) -> Option<(u64, &Leaf<P>)> {
-        let at = self.find(number).unwrap_or_else(|at| at);
-        let (number, leaf) = self.pages.range_mut(at..).find(|(_, leaf)| !leaf.is_in_checkpoint)?;
-        leaf.is_in_checkpoint = true;
-        Some((*number, leaf))
     }
 
     /// Pages that become hot count there from now on.
@@ -336,7 +334,7 @@ impl<P: Freeze + Default> Pages<P> {
     /// Cools every page that can lie cold, used or not.
     pub(crate) fn cool_all(&mut self) {
         for number in self.hot.numbers.take() {
-            let Some(leaf) = self.leaf_mut(number) else { continue };
+            let Some(leaf) = self.leaf_to_cool(number) else { continue };
             leaf.used.set(false);
             if leaf.cool() {
                 self.hot.numbers.get_mut().push_back(number);
@@ -353,10 +351,26 @@ impl<P: Freeze + Default> Pages<P> {
                 return;
             }
             let Some(number) = self.hot.numbers.get_mut().pop_front() else { return };
-            if self.leaf_mut(number).is_some_and(Leaf::cool) {
+            if self.leaf_to_cool(number).is_some_and(Leaf::cool) {
                 self.hot.numbers.get_mut().push_back(number);
             }
         }
+    }
+}
+
+impl<P: Freeze + Default> Collection for Pages<P> {
+    type Key = u64;
+    type Value = Leaf<P>;
+    /// The few bytes of a page stand for up to 512 entries.
+    const ENTRY_COST: u64 = 8 << 10;
+
+    fn tracker(&self) -> &Tracker<u64> {
+        &self.tracker
+    }
+
+    fn entries(&self, from: Option<u64>) -> impl DoubleEndedIterator<Item = (&u64, &Leaf<P>)> {
+        let at = from.map_or(0, |number| self.find(number).unwrap_or_else(|at| at));
+        self.pages.range(at..).map(|(number, leaf)| (number, leaf))
     }
 }
 

@@ -3,11 +3,12 @@
 //! Each entry has the ids that one queue took from one origin store, and a time until which they are kept. Its key is a hash of
 //! the queue's name, followed by a hash of the origin store, so a queue that is created again finds them.
 
+use crate::checkpoint::{Emit, Sink, TrackedMap};
 use crate::origins::{Taken, Verdict};
 use postroad_model::hash::mix;
 use postroad_model::id::{Origin, StoreUid, WallMs};
 use postroad_record::{Ids, KnownOrigins};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 /// Bytes that an entry takes in both indexes, and that a block takes besides its list or bitmap.
 const ENTRY: u64 = 256;
@@ -33,7 +34,7 @@ impl Retired {
 /// The entries of all deleted queues.
 #[derive(Debug, Default)]
 pub struct RetiredOrigins {
-    by_key: BTreeMap<StoreUid, Retired>,
+    by_key: TrackedMap<StoreUid, Retired>,
     by_time: BTreeSet<(WallMs, StoreUid)>,
     bytes: u64,
 }
@@ -88,9 +89,13 @@ impl RetiredOrigins {
         self.by_time.first().copied()
     }
 
-    /// All entries, for a checkpoint.
-    pub fn iter(&self) -> impl Iterator<Item = (StoreUid, &KnownOrigins, WallMs)> {
-        self.by_key.iter().map(|(key, entry)| (*key, &entry.known, entry.until))
+    /// Describes a checkpoint, with the `records` of each entry.
+    pub fn checkpoint(
+        &self,
+        sink: &mut Sink<'_>,
+        records: impl Fn(StoreUid, &KnownOrigins, WallMs, Emit<'_>),
+    ) {
+        sink.each(&self.by_key, |key, entry, emit| records(*key, &entry.known, entry.until, emit));
     }
 
     /// The number of entries.

@@ -12,6 +12,9 @@ use postroad_cluster::{Entry, Fault, Group, MemberId, Packet, Sites, TooOld};
 use postroad_journal::{Batch, Checkpoint, FreeError, Lsn};
 use postroad_model::settings::BrokerSettings;
 
+/// Bytes of a checkpoint that one flush appends. Their sync causes the next flush, and the leader's entries wait behind them.
+const CHECKPOINT_AT_ONCE: u64 = 8 << 20;
+
 /// Engine, journal and group of a member that does not lead.
 #[derive(Debug)]
 pub struct Follower {
@@ -115,8 +118,7 @@ impl Follower {
         if !self.log.has_room_for(&snapshot, &behind, self.engine.engine()) {
             return Ok(());
         }
-        // The leader's entries wait behind it, and no client waits for this member's turns.
-        self.log.append_checkpoint(snapshot, behind, used.keys().copied().collect(), u64::MAX)
+        self.log.append_checkpoint(snapshot, behind, used.keys().copied().collect(), CHECKPOINT_AT_ONCE)
     }
 
     /// Takes the frames that were appended since the last call, for the disk.
@@ -161,7 +163,7 @@ impl Follower {
         let restores_vote =
             group.leader().is_none() && discarded.is_some_and(|floor| floor <= group.applied().index);
         (group.owes_state(member) || restores_vote)
-            .then(|| StateCopy::of(self.engine.engine(), &self.replica, group.applied(), &mut self.log))
+            .then(|| StateCopy::of(&mut self.engine, &self.replica, group.applied(), &mut self.log))
     }
 
     /// Ends the start that following is. What the new leader records is part of its first flush.

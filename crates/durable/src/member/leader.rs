@@ -165,10 +165,23 @@ impl<R> DurableEngine<R> {
         self.follow_group()
     }
 
+    /// Encodes a bounded part of the state for [`Self::copy_state`], and returns whether that call has little left to do. Call it in
+    /// each turn until then. Flushes keep the encoded parts until [`Self::end_copying`].
+    pub fn prepare_copy(&mut self) -> bool {
+        self.is_copying = true;
+        // A flush that begins a checkpoint leaves steps for the next one. They would be in the copy and in a later entry too.
+        self.engine().steps_waiting() == 0 && self.engine.advance_draft()
+    }
+
+    /// No member waits for a copy any more.
+    pub const fn end_copying(&mut self) {
+        self.is_copying = false;
+    }
+
     /// A copy of the state, to be made right after a flush: a later change would be in the copy and in a later entry too. Hand
     /// nothing of it out before its last entry is safe. `None` while the members change, and for a broker of its own.
     pub fn copy_state(&mut self) -> Option<StateCopy> {
         let replica = self.replica.as_ref().filter(|replica| !replica.group.is_changing())?;
-        Some(StateCopy::of(self.engine.engine(), replica, replica.group.end(), &mut self.log))
+        Some(StateCopy::of(&mut self.engine, replica, replica.group.end(), &mut self.log))
     }
 }

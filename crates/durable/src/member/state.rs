@@ -1,13 +1,14 @@
 //! A copy of everything, for a member that is new or lacks more than the leader keeps of the log: the state as a checkpoint has
 //! it, and the messages that this only names.
 
+use crate::driven::Driven;
 use crate::log::retention::Hold;
 use crate::log::{KIND_CHECKPOINT, KIND_CHECKPOINT_BEGIN, KIND_MEMBER, KIND_VOTE, Log};
 use crate::member::frames::{Identity, MemberFrame, VoteFrame, encoded};
 use crate::member::replica::Replica;
 use bytes::Bytes;
 use postroad_cluster::{Members, Past, Position, Vote};
-use postroad_engine::{Engine, Loaded, Wanted};
+use postroad_engine::{Engine, Loaded, Snapshot, Wanted};
 use postroad_journal::{
     AppendError, Appended, BatchWriter, Checkpoint, Disk, Error, Journal, JournalId, Keeper, Label, LogId,
     Lsn, Opened, Options, Recovery, Work,
@@ -60,7 +61,7 @@ impl StateError {
 /// The state of a leader after one entry. Safe to hand out once that is safe.
 #[derive(Debug)]
 pub struct StateCopy {
-    pieces: WholePieces,
+    pieces: WholePieces<Snapshot>,
     at: Position,
     members: Members,
     past: Past,
@@ -72,9 +73,9 @@ pub struct StateCopy {
 
 impl StateCopy {
     /// The state of an engine that has applied the entries up to `at`.
-    pub(crate) fn of(engine: &Engine, replica: &Replica, at: Position, log: &mut Log) -> Self {
-        let mut pieces = Vec::new();
-        engine.snapshot(&mut |piece| pieces.push(piece.to_vec()));
+    pub(crate) fn of(engine: &mut Driven, replica: &Replica, at: Position, log: &mut Log) -> Self {
+        let pieces = engine.finish_draft();
+        let engine = engine.engine();
         Self {
             pieces: WholePieces::of(pieces),
             at,
@@ -130,16 +131,16 @@ impl StateCopy {
 
 /// The pieces of a snapshot with the messages in them, instead of their places.
 #[derive(Debug)]
-pub(crate) struct WholePieces {
-    pieces: std::vec::IntoIter<Vec<u8>>,
+pub(crate) struct WholePieces<P> {
+    pieces: P,
     /// The rest of the current piece.
     records: VecDeque<Record>,
     /// The rest of the current page of messages.
     bodies: Vec<StoredBody>,
 }
 
-impl WholePieces {
-    pub(crate) fn of(snapshot: Vec<Vec<u8>>) -> Self {
+impl<P: Iterator<Item = Vec<u8>>> WholePieces<P> {
+    pub(crate) fn of(snapshot: impl IntoIterator<IntoIter = P>) -> Self {
         Self { pieces: snapshot.into_iter(), records: VecDeque::new(), bodies: Vec::new() }
     }
 

@@ -113,6 +113,30 @@ fn a_turn_does_as_much_for_a_checkpoint_of_ten_times_the_queues() {
     assert!(many <= 2 * few, "{few} and {many} bytes in one turn");
 }
 
+#[test]
+fn a_turn_does_as_much_for_a_members_copy_of_ten_times_the_queues() {
+    let [few, many] = [320, 3_200].map(|queues| {
+        let mut crowd = Crowd::of(queues);
+        crowd.broker.engine.log.checkpoint_every = u64::MAX;
+        let mut most = 0;
+        for turn in 0..100 {
+            crowd.send(turn * 7_919 % queues);
+            crowd.broker.turn();
+            let engine = &mut crowd.broker.engine;
+            let before = engine.engine().checkpoint_work();
+            let copy = engine.prepare_copy().then(|| engine.engine.finish_draft());
+            most = most.max(engine.engine().checkpoint_work() - before);
+            if copy.is_some() {
+                engine.end_copying();
+                assert!(!engine.has_encoding_work());
+                return most;
+            }
+        }
+        panic!("the copy never ends");
+    });
+    assert!(many <= 2 * few, "{few} and {many} bytes in one turn");
+}
+
 /// Queues change before and after their turn in the checkpoint, and more of them in each turn than it encodes at first.
 #[test]
 fn a_checkpoint_holds_what_changed_while_it_was_encoded() {

@@ -11,6 +11,7 @@ use postroad_model::id::{WallMs, digest};
 use postroad_model::login::{PRINCIPAL_SEPARATOR, user_name};
 use postroad_model::refusal::{Code, Refusal};
 use postroad_record::Record;
+use postroad_store::checkpoint::{Sink, TrackedMap};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
@@ -33,7 +34,7 @@ const SWEEP_MS: u64 = 600_000;
 /// The company users who have logged in.
 #[derive(Debug, Default)]
 pub(crate) struct CompanyUsers {
-    known: BTreeMap<String, Known>,
+    known: TrackedMap<String, Known>,
     next_sweep: WallMs,
 }
 
@@ -66,10 +67,8 @@ impl CompanyUsers {
     }
 
     /// The records of a checkpoint.
-    pub(super) fn visit(&self, visit: &mut dyn FnMut(Record)) {
-        for (user, known) in &self.known {
-            visit(record_of(user, Some(known.clone())));
-        }
+    pub(super) fn visit(&self, sink: &mut Sink<'_>) {
+        sink.each(&self.known, |user, known, visit| visit(record_of(user, Some(known.clone()))));
     }
 }
 
@@ -85,7 +84,9 @@ impl State {
         let known = &mut self.access.company.known;
         let before = known.remove(&user).map(|known| known.groups);
         self.definitions_changed += u64::from(before.is_some() && before != groups);
-        known.extend(groups.map(|groups| (user, Known { groups, at, issued })));
+        if let Some(groups) = groups {
+            known.insert(user, Known { groups, at, issued });
+        }
     }
 
     /// The groups of a user that the file or an operator has made. A directory ignores case, so its user matches any spelling.

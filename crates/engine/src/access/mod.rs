@@ -44,8 +44,8 @@ use postroad_model::message::Message;
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::report::ReportOptions;
 use postroad_model::settings::{BrokerSettings, ObjectType, TopicReader};
-use postroad_record::Record;
 use postroad_resolver::{Ask, Intent, Object, Place, Tables, resolve};
+use postroad_store::checkpoint::Sink;
 use postroad_topics::below;
 use std::collections::BTreeMap;
 
@@ -71,9 +71,9 @@ pub(crate) struct Access {
 
 impl Access {
     /// The records of a checkpoint.
-    pub(crate) fn visit(&self, visit: &mut dyn FnMut(Record)) {
-        self.company.visit(visit);
-        self.requests.visit(visit);
+    pub(crate) fn visit(&self, sink: &mut Sink<'_>) {
+        self.company.visit(sink);
+        self.requests.visit(sink);
     }
 }
 

@@ -16,8 +16,8 @@ use postroad_model::message::Message;
 use postroad_model::refusal::Refusal;
 use postroad_record::{Record, StoredEvent};
 use postroad_resolver::{Ask, Intent, Place, resolve};
+use postroad_store::checkpoint::{Sink, TrackedMap};
 use std::cell::RefCell;
-use std::collections::BTreeSet;
 
 /// The latest pairs of user and temporary destination that are remembered at least. Twice as many are at most.
 const REMEMBERED: usize = 50_000;
@@ -44,18 +44,18 @@ impl ReplyTo {
 /// The latest keys: the newer half, and the older one. Nobody tells this broker when a destination of another one ends, so the oldest
 /// are forgotten.
 #[derive(Debug, Default)]
-struct Latest<const HALF: usize>([BTreeSet<Box<str>>; 2]);
+struct Latest<const HALF: usize>([TrackedMap<Box<str>, ()>; 2]);
 
 impl<const HALF: usize> Latest<HALF> {
     fn insert(&mut self, key: Box<str>) {
         let [newer, older] = &mut self.0;
-        if newer.insert(key) && newer.len() >= HALF {
+        if newer.insert(key, ()).is_none() && newer.len() >= HALF {
             *older = std::mem::take(newer);
         }
     }
 
     fn contains(&self, key: &str) -> bool {
-        self.0.iter().any(|half| half.contains(key))
+        self.0.iter().any(|half| half.contains_key(key))
     }
 }
 
@@ -72,7 +72,7 @@ pub(super) struct Requests {
 impl Requests {
     fn note(&self, to: &ReplyTo, user: &str) {
         let key = to.key_for(user);
-        if to.broker.is_some() && !self.kept.0[0].contains(&key) {
+        if to.broker.is_some() && !self.kept.0[0].contains_key(&key) {
             let mut unwritten = self.unwritten.borrow_mut();
             if unwritten.last().is_none_or(|last| **last != *key) {
                 unwritten.push(key.to_string());
@@ -92,9 +92,9 @@ impl Requests {
     }
 
     /// The records of a checkpoint. The older half is full or empty, so they bring back the same halves.
-    pub(super) fn visit(&self, visit: &mut dyn FnMut(Record)) {
-        for key in self.kept.0.iter().rev().flatten() {
-            visit(Record::MayAnswer { key: key.to_string() });
+    pub(super) fn visit(&self, sink: &mut Sink<'_>) {
+        for half in self.kept.0.iter().rev() {
+            sink.each(half, |key, (), visit| visit(Record::MayAnswer { key: key.to_string() }));
         }
     }
 }
@@ -111,7 +111,7 @@ impl Storage {
     #[cold]
     fn write_requests(&mut self) {
         for key in self.state.access.requests.unwritten.take() {
-            let is_kept = self.state.access.requests.kept.0[0].contains(key.as_str());
+            let is_kept = self.state.access.requests.kept.0[0].contains_key(key.as_str());
             let record = Record::MayAnswer { key };
             if !is_kept && !self.state.disk_full && record.level() <= self.state.level {
                 self.record(record, true);

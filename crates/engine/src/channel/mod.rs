@@ -8,6 +8,7 @@ pub(crate) mod named_object;
 pub(crate) mod outcome;
 pub(crate) mod page_counts;
 pub(crate) mod reader;
+pub(crate) mod reader_table;
 pub(crate) mod retention;
 
 use crate::broker::Broker;

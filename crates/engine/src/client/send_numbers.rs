@@ -9,6 +9,7 @@ use crate::effect::Step;
 use crate::storage::Storage;
 use postroad_model::message::Incoming;
 use postroad_record::Record;
+use postroad_store::checkpoint::{Sink, TrackedMap};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -19,7 +20,7 @@ const MAX_PRODUCERS: usize = 100_000;
 #[derive(Debug, Default)]
 pub(crate) struct SendNumbers {
     runs: BTreeMap<Arc<str>, Run>,
-    by_age: BTreeMap<u64, Arc<str>>,
+    by_age: TrackedMap<u64, Arc<str>>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -54,11 +55,11 @@ impl SendNumbers {
     }
 
     /// The records that bring all of it back.
-    pub(crate) fn visit(&self, visit: &mut dyn FnMut(Record)) {
-        for producer in self.by_age.values() {
+    pub(crate) fn visit(&self, sink: &mut Sink<'_>) {
+        sink.each(&self.by_age, |_, producer, visit| {
             let Run { first, last, .. } = self.runs[producer];
             visit(Record::SendsTaken { producer: producer.to_string(), first, last });
-        }
+        });
     }
 }
 

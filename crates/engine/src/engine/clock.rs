@@ -130,7 +130,7 @@ impl Store {
     fn predates_step(&self) -> bool {
         let stored = self.log.first().map(|entry| entry.event().id);
         let spooled = self.spool.keys().next().copied();
-        let archived = self.arrivals.iter().map(|arrival| arrival.event.id);
+        let archived = self.arrivals.values().map(|arrival| arrival.event.id);
         self.schedule.predates_step()
             || stored.into_iter().chain(spooled).chain(archived).any(|id| self.durations.predates_step(id))
     }

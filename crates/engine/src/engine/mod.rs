@@ -95,6 +95,7 @@ impl Engine {
         self.storage().watch_indexes();
         let State { key_memory, stores, now, .. } = &mut self.broker.storage.state;
         key_memory.count(stores, *now);
+        key_memory.free_discarded();
         self.state().turn.begin_turn();
         let left_out = self.state().turn.take_left_out();
         if left_out > 0 {
@@ -109,7 +110,7 @@ impl Engine {
         if !self.storage().work.costly.is_empty() {
             self.run_costly_tasks(budget);
         }
-        self.storage().work.has_tasks()
+        self.storage().work.has_tasks() || self.state().key_memory.has_work()
     }
 
     /// Runs tasks in their order. While costly work waits, those of clients may look at little: clients can have thousands of

@@ -18,6 +18,7 @@ use postroad_model::refusal::Code;
 use postroad_model::transit::Transit;
 use postroad_record::{Component, Extra, Record, StoredEvent};
 use postroad_selector::Selector;
+use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::Arc;
 
 /// Stores that an event's path remembers at most (LOOP-3).
@@ -283,8 +284,7 @@ impl Broker {
                 break;
             }
             let store = &self.storage.state.stores[source];
-            let at = store.arrivals.partition_point(|arrival| arrival.number <= passed);
-            let Some(arrival) = store.arrivals.get(at) else {
+            let Some((_, arrival)) = store.arrivals.range((Excluded(passed), Unbounded)).next() else {
                 more = false;
                 break;
             };

@@ -18,7 +18,8 @@ use postroad_model::refusal::{Code, Refusal};
 use postroad_model::transit::{Carried, ForeignSubscription};
 use postroad_network::{Value, Wanted, temporary_key};
 use postroad_record::{Record, StoredEvent};
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use postroad_store::checkpoint::{Sink, TrackedMap};
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
 /// The level of the records of this module.
@@ -34,13 +35,13 @@ pub(crate) struct Foreign {
     /// The network has had an ActiveMQ broker since this start.
     pub(crate) is_near: bool,
     /// The digests on disk by their source, oldest first.
-    taken: BTreeMap<String, VecDeque<u64>>,
+    taken: TrackedMap<String, VecDeque<u64>>,
     /// The digests that are not on disk.
     seen: VecDeque<u64>,
     /// Both kinds.
     known: BTreeSet<u64>,
     /// The path to each durable subscription, by neighbour, filter and owner.
-    subscriptions: BTreeMap<(String, String, String), Vec<String>>,
+    subscriptions: TrackedMap<(String, String, String), Vec<String>>,
 }
 
 fn remember(latest: &mut VecDeque<u64>, known: &mut BTreeSet<u64>, digest: u64) {
@@ -99,16 +100,17 @@ impl Foreign {
     }
 
     /// For a checkpoint.
-    pub(crate) fn visit(&self, visit: &mut dyn FnMut(Record)) {
-        for (source, latest) in &self.taken {
+    pub(crate) fn visit(&self, sink: &mut Sink<'_>) {
+        sink.each(&self.taken, |source, latest, visit| {
             for digests in Vec::from_iter(latest.iter().copied()).chunks(PER_RECORD) {
                 visit(Record::ForeignTaken { source: source.clone(), digests: digests.to_vec() });
             }
-        }
-        for ((neighbour, filter, owner), behind) in self.subscriptions.clone() {
-            let subscription = Box::new(ForeignSubscription { filter, owner, behind });
+        });
+        sink.each(&self.subscriptions, |key, behind, visit| {
+            let (neighbour, filter, owner) = key.clone();
+            let subscription = Box::new(ForeignSubscription { filter, owner, behind: behind.clone() });
             visit(Record::ForeignSubscribed { neighbour, subscription, exists: true });
-        }
+        });
     }
 }
 

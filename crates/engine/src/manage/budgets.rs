@@ -119,7 +119,7 @@ fn of_messages(state: &State) -> Vec<BudgetView> {
         ),
         budget(
             ("outcome_annotation_bytes", state.outcome_annotation_bytes, outcome_annotations::MAX_BYTES),
-            || by_store(&|store| store.outcome_annotations.iter().map(|(_, added)| added.size()).sum()),
+            || by_store(&|store| store.outcome_annotations.bytes()),
             "Consume or purge the messages that consumers returned with added annotations",
         ),
     ]

@@ -421,7 +421,7 @@ pub(crate) fn join_backlog(state: &State, key: JoinKey) -> u64 {
     let Some(join) = state.joins.get(&key).filter(|_| !stands_by(state, key)) else { return 0 };
     let Some(store) = state.store(join.source) else { return 0 };
     if join.settings.archive {
-        let ahead = store.arrivals.iter().filter(|arrival| arrival.number > join.passed);
+        let ahead = store.arrivals.values().filter(|arrival| arrival.number > join.passed);
         let passing = ahead.filter(|arrival| state.passes_filter(key, arrival.number, &arrival.event));
         return passing.count() as u64;
     }
@@ -453,7 +453,7 @@ fn join_view(here: &State, key: JoinKey, created: bool) -> Option<JoinView> {
         Position::Behind(at) => at.saturating_sub(1).max(join.cursor),
     };
     // Arrivals that were only in memory are gone after a restart, and their numbers with them.
-    let to_record = store.arrivals.iter().rev().take_while(|arrival| arrival.number > join.passed);
+    let to_record = store.arrivals.values().rev().take_while(|arrival| arrival.number > join.passed);
     let lag_events = match join.settings.archive {
         true => to_record.count() as u64,
         false => store.last_id().saturating_sub(cursor),

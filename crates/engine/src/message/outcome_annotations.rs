@@ -15,8 +15,8 @@ use postroad_model::id::{EventId, StoreKey};
 use postroad_model::message::Message;
 use postroad_model::refusal::{Code, Refusal};
 use postroad_record::{Place, Record};
+use postroad_store::checkpoint::TrackedMap;
 use std::borrow::Cow;
-use std::collections::BTreeMap;
 
 /// Bytes of them that a broker keeps at most.
 pub(crate) const MAX_BYTES: u64 = 16 * 1024 * 1024;
@@ -41,13 +41,13 @@ impl Added {
 /// Annotations that were added to the events of a store, or to those that a reader owes.
 #[derive(Debug, Default)]
 pub(crate) struct OutcomeAnnotations {
-    events: BTreeMap<EventId, Added>,
+    events: TrackedMap<EventId, Added>,
 }
 
 impl OutcomeAnnotations {
     /// No annotations.
     pub(crate) const fn new() -> Self {
-        Self { events: BTreeMap::new() }
+        Self { events: TrackedMap::new() }
     }
 
     /// The annotations that were added to an event.
@@ -57,8 +57,8 @@ impl OutcomeAnnotations {
     }
 
     /// All events, ascending.
-    pub(crate) fn iter(&self) -> impl Iterator<Item = (EventId, &Added)> {
-        self.events.iter().map(|(&event, added)| (event, added))
+    pub(crate) const fn events(&self) -> &TrackedMap<EventId, Added> {
+        &self.events
     }
 
     /// The bytes that all of it takes.

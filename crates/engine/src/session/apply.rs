@@ -9,6 +9,7 @@ use crate::storage::Storage;
 use crate::topic::abroad;
 use postroad_model::id::ObjectKey;
 use postroad_record::{FilterOptions, Owner, Record, SessionChange, SessionKey};
+use postroad_store::checkpoint::Sink;
 
 pub(crate) fn apply_session(storage: &mut Storage, key: SessionKey, change: SessionChange, durable: bool) {
     if matches!(
@@ -184,8 +185,10 @@ impl Session {
 }
 
 /// The sessions that are on disk, for a checkpoint; behind the named objects.
-pub(crate) fn visit_sessions(state: &State, visit: &mut dyn FnMut(Record)) {
-    for (&key, session) in state.sessions.all.iter().filter(|(_, session)| session.on_disk) {
-        session.visit(key, visit);
-    }
+pub(crate) fn visit_sessions(state: &State, sink: &mut Sink<'_>) {
+    sink.each(&state.sessions.all, |&key, session, visit| {
+        if session.on_disk {
+            session.visit(key, visit);
+        }
+    });
 }

@@ -32,6 +32,7 @@ use crate::state::State;
 use postroad_model::id::{EventId, ObjectKey, WallMs};
 use postroad_model::refusal::{Code, Refusal};
 use postroad_record::{FilterOptions, Owner, SessionKey, Will};
+use postroad_store::checkpoint::TrackedMap;
 use postroad_topics::FilterMap;
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -49,7 +50,7 @@ const NEVER: u32 = u32::MAX;
 /// All sessions.
 #[derive(Debug, Default)]
 pub(crate) struct Sessions {
-    all: BTreeMap<SessionKey, Box<Session>>,
+    all: TrackedMap<SessionKey, Box<Session>>,
     by_client: BTreeMap<String, SessionKey>,
     next: u64,
     /// Subscriptions that leave out what their own client published.

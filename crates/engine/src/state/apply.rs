@@ -74,6 +74,7 @@ impl Engine {
         })?;
         checked?;
         self.broker.storage.state.bodies.cool();
+        self.broker.storage.state.key_memory.free_discarded();
         self.broker.storage.state.stores.rest_latest();
         self.storage().watch_indexes();
         Ok(())
@@ -700,7 +701,7 @@ impl State {
         for entry in store.spool.values() {
             self.bodies.release(entry.event().body, entry.on_disk());
         }
-        for arrival in &store.arrivals {
+        for arrival in store.arrivals.values() {
             self.bodies.release(arrival.event.body, arrival.on_disk);
         }
         for (_, scheduled) in store.schedule.iter() {
@@ -708,6 +709,7 @@ impl State {
         }
         self.scheduled = self.scheduled.saturating_sub(store.schedule.len());
         self.freed_outcome_annotations(store.outcome_annotations.bytes());
+        self.key_memory.discard(store.message_ids);
     }
 
     /// Keeps count of how many stores name a dead event store.

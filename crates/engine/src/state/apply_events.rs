@@ -93,7 +93,7 @@ impl Storage {
         if durable {
             store.last_after = store.last_after.max(under_way);
         }
-        store.arrivals.push_back(Arrival { number, event, duplicate, on_disk: durable });
+        store.arrivals.insert(number, Arrival { number, event, duplicate, on_disk: durable });
     }
 }
 
@@ -287,7 +287,7 @@ impl State {
             // An arrival on disk goes when a restart would not look for it again.
             let gone = |a: &Arrival| a.number <= if a.on_disk { cursor } else { passed };
             let Some(arrival) =
-                store.arrivals.front().is_some_and(gone).then(|| store.arrivals.pop_front()).flatten()
+                store.arrivals.first_entry().filter(|first| gone(first.get())).map(|first| first.remove())
             else {
                 return;
             };

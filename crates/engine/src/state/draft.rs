@@ -1,83 +1,48 @@
 //! A checkpoint that is encoded over several turns, while the engine goes on.
 //!
-//! The first pass encodes all stores and all pages of bodies, a slice in each turn. Each further pass encodes those again that
-//! changed during the one before. The turn in which a pass begins and ends completes the checkpoint. So the result is the state of
-//! that one moment, with the records of [`Engine::snapshot`], and nothing is written before it is whole.
+//! The first pass encodes the whole state, a bounded amount in each turn. Each further pass visits the stores that changed during
+//! the one before, and encodes only the changed slices of large collections ([`postroad_store::checkpoint`]). The turn in which a
+//! pass begins and ends completes the checkpoint. So the result is the state of that one moment, with the records of
+//! [`Engine::snapshot`], and nothing is written before it is whole.
 
 use crate::engine::Engine;
 use crate::state::State;
 use crate::state::snapshot::{Form, PIECE};
+use crate::store::Store;
 use postroad_model::id::StoreKey;
-use postroad_record::Record;
+use postroad_store::checkpoint::{Encoded, Encoder, Sink};
 use std::collections::{BTreeMap, BTreeSet, VecDeque, btree_map};
 
-/// The work of one turn, in bytes that are encoded.
-const SLICE: u64 = 256 << 10;
-/// The least work of a store.
+/// The work of one turn, in bytes that are encoded. Tests reach it with small states.
+pub(crate) const TURN_WORK: u64 = if cfg!(test) { 16 << 10 } else { 256 << 10 };
+/// The work of a store besides its records.
 const STORE_COST: u64 = 256;
-/// The least work of a page of bodies: its few bytes stand for up to 512 messages.
-const PAGE_COST: u64 = 8 << 10;
-/// A store of more bytes that changes is encoded once more, at the end, and not in every pass.
-const LARGE_STORE: u64 = 16 << 10;
-
-/// Encoded records, each behind its length, so that pieces can end between any two.
-#[derive(Debug, Default)]
-struct Part {
-    framed: Vec<u8>,
-    /// Bytes of the records alone.
-    bytes: u64,
-}
-
-impl Part {
-    fn of(visit: impl FnOnce(&mut dyn FnMut(Record))) -> Self {
-        let mut part = Self::default();
-        visit(&mut |record| {
-            let start = part.framed.len() + size_of::<usize>();
-            part.framed.resize(start, 0);
-            postroad_record::append(&record, &mut part.framed);
-            let length = part.framed.len() - start;
-            part.framed[start - size_of::<usize>()..start].copy_from_slice(&length.to_ne_bytes());
-            part.bytes += length as u64;
-        });
-        part.framed.shrink_to_fit();
-        part
-    }
-
-    /// The record at this offset, and the offset of the next.
-    fn record_at(&self, at: usize) -> Option<(&[u8], usize)> {
-        let (length, rest) = self.framed[at..].split_first_chunk()?;
-        let record = &rest[..usize::from_ne_bytes(*length)];
-        Some((record, at + length.len() + record.len()))
-    }
-}
+/// The numbers of the sections that have large collections.
+const DEFINITIONS: u8 = 0;
+const READERS: u8 = 1;
+const CONTENTS: u8 = 2;
+const POSITIONS: u8 = 3;
 
 /// Parts in the order of their numbers.
 #[derive(Debug, Default)]
 struct Section {
-    parts: BTreeMap<u64, Part>,
+    parts: BTreeMap<u64, Encoded>,
     bytes: u64,
 }
 
 impl Section {
-    fn of(visit: impl FnOnce(&mut dyn FnMut(Record))) -> Self {
-        let mut section = Self::default();
-        section.put(0, Part::of(visit));
-        section
+    fn of(part: Encoded) -> Self {
+        Self { bytes: part.bytes(), parts: BTreeMap::from([(0, part)]) }
     }
 
-    /// Gives the bytes of the part.
-    fn put(&mut self, number: u64, part: Part) -> u64 {
-        let bytes = part.bytes;
-        self.bytes += bytes;
-        self.bytes -= self.parts.insert(number, part).map_or(0, |old| old.bytes);
-        bytes
+    fn put(&mut self, number: u64, part: Encoded) {
+        self.remove(number);
+        self.bytes += part.bytes();
+        self.parts.insert(number, part);
     }
 
-    /// Gives the bytes that the part had.
-    fn remove(&mut self, number: u64) -> u64 {
-        let bytes = self.parts.remove(&number).map_or(0, |old| old.bytes);
-        self.bytes -= bytes;
-        bytes
+    fn remove(&mut self, number: u64) {
+        self.bytes -= self.parts.remove(&number).map_or(0, |old| old.bytes());
     }
 }
 
@@ -94,16 +59,16 @@ enum Due {
 pub(crate) struct Draft {
     definitions: Section,
     contents: Section,
-    bodies: Section,
+    encoder: Encoder,
     /// Events on disk, of the stores that have any.
     counts: BTreeMap<StoreKey, u64>,
-    /// Stores that are encoded in the last turn.
+    /// Stores whose records are assembled in the last turn.
     late: BTreeSet<StoreKey>,
     due: Due,
-    /// The page of bodies at which the pass goes on, behind its stores.
-    next_page: u64,
+    /// The store at which the last turn has stopped.
+    unfinished: Option<StoreKey>,
     /// The work of one turn, the turns of this pass so far, and those of the pass before.
-    slice: u64,
+    turn_work: u64,
     turns: u64,
     turns_before: u64,
 }
@@ -111,51 +76,57 @@ pub(crate) struct Draft {
 impl Draft {
     fn new(state: &mut State) -> Self {
         state.stores.changes.take_for_checkpoint();
-        state.bodies.begin_checkpoint();
+
         Self {
             definitions: Section::default(),
             contents: Section::default(),
-            bodies: Section::default(),
+            encoder: Encoder::default(),
             counts: BTreeMap::new(),
             late: BTreeSet::new(),
             due: Due::All(0..state.stores.next_key().0),
-            next_page: 0,
-            slice: SLICE,
+            unfinished: None,
+            turn_work: TURN_WORK,
             turns: 0,
             turns_before: u64::MAX,
         }
     }
 
-    /// Does the work of one turn, and adds it to `work`. Whether only the late stores are left.
-    fn advance(&mut self, state: &mut State, work: &mut u64) -> bool {
-        let end = work.saturating_add(self.slice);
+    /// Does the work of one turn. Returns whether the draft has caught up with the state.
+    fn advance(&mut self, state: &mut State) -> bool {
+        for object in state.readers.changed.replace(BTreeSet::new()).unwrap_or_default() {
+            state.objects.touch(&object);
+        }
+        self.encoder.begin_turn(self.turn_work);
         self.turns += 1;
-        while *work < end {
-            if let Some(key) = self.next_due(state) {
-                *work += self.draft_store(state, key).max(STORE_COST);
-                continue;
-            }
-            let mut number = None;
-            let part = Part::of(|visit| number = state.bodies.checkpoint_changed_page(self.next_page, visit));
-            if let Some(number) = number {
-                *work += self.bodies.put(number, part).max(PAGE_COST);
-                self.next_page = number + 1;
-            } else if self.turns == 1 {
+        while self.continue_pass(state) {
+            if self.turns == 1 {
                 return true;
-            } else {
-                self.begin_pass(state);
             }
+            self.begin_pass(state);
         }
         false
+    }
+
+    /// Returns whether the pass has ended.
+    fn continue_pass(&mut self, state: &State) -> bool {
+        while let Some(key) = self.unfinished.take().or_else(|| self.next_due(state)) {
+            if !self.draft_store(state, key) {
+                self.unfinished = Some(key);
+                return false;
+            }
+        }
+        self.encoder.prepare(READERS, |sink| visit_readers_and_bodies(state, sink))
+            && self.encoder.prepare(POSITIONS, |sink| state.visit_positions(Form::Plain, &mut |_| None, sink))
     }
 
     fn begin_pass(&mut self, state: &mut State) {
         if self.turns > self.turns_before / 2 {
             // Clients change stores almost as fast as they are encoded.
-            self.slice = self.slice.saturating_mul(2);
+            self.turn_work = self.turn_work.saturating_mul(2);
         }
         (self.turns_before, self.turns) = (self.turns, 1);
-        (self.due, self.next_page) = (Due::Changed(state.stores.changes.take_for_checkpoint()), 0);
+        self.due = Due::Changed(state.stores.changes.take_for_checkpoint());
+        self.encoder.begin_pass();
     }
 
     fn next_due(&mut self, state: &State) -> Option<StoreKey> {
@@ -169,51 +140,66 @@ impl Draft {
         }
     }
 
-    /// Replaces the records of a store, or leaves it to the last turn. Gives the bytes that were encoded.
-    fn draft_store(&mut self, state: &State, key: StoreKey) -> u64 {
-        let before = self.definitions.remove(place(key, false)) + self.contents.remove(place(key, false));
+    /// Replaces the records of a store. Returns false if that needs another turn.
+    fn draft_store(&mut self, state: &State, key: StoreKey) -> bool {
+        self.definitions.remove(place(key, false));
+        self.contents.remove(place(key, false));
         self.counts.remove(&key);
-        // The records of these also tell of jobs and joins, which change without their store.
-        let depends =
-            state.stores.if_awake(key).is_some_and(|store| store.deleted || !store.joins_out.is_empty());
-        if depends || before > LARGE_STORE || self.late.contains(&key) {
-            self.late.insert(key);
-            return 0;
+        self.late.remove(&key);
+        let Some(store) = state.stores.peek(key).filter(|store| !store.in_memory) else { return true };
+        let is_prepared = self.encoder.prepare(DEFINITIONS, |sink| state.visit_definition(&store, sink))
+            && self.encoder.prepare(CONTENTS, |sink| state.visit_contents(&store, Form::Plain, sink));
+        if !is_prepared {
+            return false;
         }
-        self.encode_store(state, key)
+        self.encoder.add_work(STORE_COST);
+        // The records of these also tell of jobs and joins, which change without their store.
+        if store.deleted || !store.joins_out.is_empty() {
+            self.late.insert(key);
+        } else {
+            self.assemble_store(state, &store);
+        }
+        true
     }
 
-    fn encode_store(&mut self, state: &State, key: StoreKey) -> u64 {
-        let Some(store) = state.stores.peek(key).filter(|store| !store.in_memory) else { return 0 };
+    fn assemble_store(&mut self, state: &State, store: &Store) {
         let count = store.log.len_on_disk();
         if count > 0 {
-            self.counts.insert(key, count);
+            self.counts.insert(store.key, count);
         }
-        let place = place(key, store.deleted);
-        self.definitions.put(place, Part::of(|visit| state.visit_definition(&store, visit)))
-            + self.contents.put(place, Part::of(|visit| state.visit_contents(&store, Form::Plain, visit)))
+        let place = place(store.key, store.deleted);
+        self.definitions
+            .put(place, self.encoder.assemble(DEFINITIONS, |sink| state.visit_definition(store, sink)));
+        self.contents.put(
+            place,
+            self.encoder.assemble(CONTENTS, |sink| state.visit_contents(store, Form::Plain, sink)),
+        );
     }
 
     fn complete(mut self, state: &State, work: &mut u64) -> Snapshot {
-        for key in std::mem::take(&mut self.late) {
-            *work += self.encode_store(state, key);
+        self.encoder.begin_turn(0);
+        for store in std::mem::take(&mut self.late).into_iter().filter_map(|key| state.stores.peek(key)) {
+            self.assemble_store(state, &store);
         }
-        let gone = self.bodies.parts.keys().copied().filter(|number| !state.bodies.has_page(*number));
-        for number in gone.collect::<Vec<_>>() {
-            self.bodies.remove(number);
-        }
-        let first = Section::of(|visit| state.visit_broker(visit));
-        let between = Section::of(|visit| state.visit_readers(visit));
-        let last = Section::of(|visit| state.visit_positions(Form::Plain, &mut |_| None, visit));
-        *work += first.bytes + between.bytes + last.bytes;
-        let sections = [first, self.definitions, between, self.bodies, self.contents, last];
+        let first = self.encoder.assemble(DEFINITIONS, |sink| sink.few(|visit| state.visit_broker(visit)));
+        let between = self.encoder.assemble(READERS, |sink| visit_readers_and_bodies(state, sink));
+        let last =
+            self.encoder.assemble(POSITIONS, |sink| state.visit_positions(Form::Plain, &mut |_| None, sink));
+        *work += self.encoder.work();
+        let sections =
+            [Section::of(first), self.definitions, Section::of(between), self.contents, Section::of(last)];
         Snapshot {
             bytes: sections.iter().map(|section| section.bytes).sum(),
             sections: sections.into_iter().map(|section| section.parts.into_values()).collect(),
-            part: (Part::default(), 0),
+            part: Encoded::default(),
             counts: self.counts,
         }
     }
+}
+
+fn visit_readers_and_bodies(state: &State, sink: &mut Sink<'_>) {
+    state.visit_readers(sink);
+    state.bodies.checkpoint(sink);
 }
 
 /// The number of a store's parts. Deleted stores come first, as in [`Engine::snapshot`].
@@ -224,9 +210,9 @@ fn place(key: StoreKey, is_deleted: bool) -> u64 {
 /// The durable state of one moment. It gives the pieces of [`Engine::snapshot`], and frees their memory as it goes.
 #[derive(Debug)]
 pub struct Snapshot {
-    sections: VecDeque<btree_map::IntoValues<u64, Part>>,
-    /// The part that is being given out, and the offset in it.
-    part: (Part, usize),
+    sections: VecDeque<btree_map::IntoValues<u64, Encoded>>,
+    /// The part that is being given out.
+    part: Encoded,
     bytes: u64,
     counts: BTreeMap<StoreKey, u64>,
 }
@@ -249,15 +235,14 @@ impl Iterator for Snapshot {
 
     fn next(&mut self) -> Option<Vec<u8>> {
         let mut piece = Vec::with_capacity(PIECE);
-        while piece.len() < PIECE {
-            if let Some((record, next)) = self.part.0.record_at(self.part.1) {
-                piece.extend_from_slice(record);
-                self.part.1 = next;
-                continue;
+        loop {
+            self.part.fill(&mut piece, PIECE);
+            if piece.len() >= PIECE {
+                break;
             }
             let Some(section) = self.sections.front_mut() else { break };
             match section.next() {
-                Some(part) => self.part = (part, 0),
+                Some(part) => self.part = part,
                 None => drop(self.sections.pop_front()),
             }
         }
@@ -266,23 +251,34 @@ impl Iterator for Snapshot {
 }
 
 impl Engine {
-    /// Begins a checkpoint or goes on with it, for a bounded time. The call that completes it gives the durable state as it is then.
-    pub fn draft_checkpoint(&mut self) -> Option<Snapshot> {
+    /// Begins a checkpoint or goes on with it, for a bounded time. Returns whether it has caught up with the state.
+    pub fn advance_draft(&mut self) -> bool {
         let state = &mut self.broker.storage.state;
-        let mut draft = self.draft.take().unwrap_or_else(|| Box::new(Draft::new(state)));
-        if !draft.advance(state, &mut self.checkpoint_work) {
-            self.draft = Some(draft);
+        let draft = self.draft.get_or_insert_with(|| Box::new(Draft::new(state)));
+        let has_caught_up = draft.advance(state);
+        self.checkpoint_work += draft.encoder.work();
+        has_caught_up
+    }
+
+    /// As [`Self::advance_draft`]. The call that catches up completes the checkpoint, and gives the durable state as it is then.
+    pub fn draft_checkpoint(&mut self) -> Option<Snapshot> {
+        if !self.advance_draft() {
             return None;
         }
-        state.stores.changes.end_checkpoint();
-        Some(draft.complete(state, &mut self.checkpoint_work))
+        Some(self.take_draft()?.complete(&self.broker.storage.state, &mut self.checkpoint_work))
     }
 
     /// Forgets a checkpoint that is not complete, if there is one.
     pub fn drop_draft(&mut self) {
-        if self.draft.take().is_some() {
-            self.broker.storage.state.stores.changes.end_checkpoint();
-        }
+        self.take_draft();
+    }
+
+    fn take_draft(&mut self) -> Option<Box<Draft>> {
+        let draft = self.draft.take()?;
+        let state = &mut self.broker.storage.state;
+        state.stores.changes.end_checkpoint();
+        state.readers.changed = None;
+        Some(draft)
     }
 
     /// The work that [`Self::draft_checkpoint`] has done since the start, in bytes that were encoded.

@@ -9,9 +9,10 @@ use crate::topic::mq;
 use postroad_model::definition::Noun;
 use postroad_model::id::{BrokerId, EventId, ObjectKey};
 use postroad_record::{
-    ClockSteps, Delegation, Fact, FactKey, FileSettings, Leftover, Place, RawFact, RedeliveryDelay,
+    ClockSteps, Delegation, Fact, FactKey, FileSettings, Leftover, Place, RawFact, Record, RedeliveryDelay,
     ResendBatch, StoredCompatibility, SubscriptionGeneration, UserIdentity,
 };
+use postroad_store::checkpoint::{Sink, TrackedMap};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
@@ -33,7 +34,7 @@ pub(crate) struct Facts {
     pub(crate) hub_filters: BTreeSet<(BrokerId, String)>,
     pub(crate) delegation: Option<Delegation>,
     pub(crate) resolved_homes: BTreeSet<String>,
-    pub(crate) delays: BTreeMap<(Place, EventId), RedeliveryDelay>,
+    pub(crate) delays: TrackedMap<(Place, EventId), RedeliveryDelay>,
     pub(crate) identities: BTreeMap<String, UserIdentity>,
     pub(crate) leftovers: BTreeMap<ObjectKey, Leftover>,
     pub(crate) missed: BTreeMap<(ObjectKey, String), Range<EventId>>,
@@ -74,7 +75,10 @@ impl Storage {
             Fact::Leftover { object, leftover } => put(&mut facts.leftovers, object, leftover),
             Fact::Missed { object, filter, range } => put(&mut facts.missed, (object, filter), range),
             Fact::MqiAttributes(attributes) => mq::attributes::apply(self, attributes),
-            Fact::Delayed { place, event, delay } => put(&mut facts.delays, (place, event), delay),
+            Fact::Delayed { place, event, delay: Some(delay) } => {
+                _ = facts.delays.insert((place, event), delay);
+            }
+            Fact::Delayed { place, event, delay: None } => _ = facts.delays.remove(&(place, event)),
             Fact::Unknown(raw) => {
                 if let Some(removal) = raw.removal() {
                     self.apply_fact(removal);
@@ -86,17 +90,26 @@ impl Storage {
 
     /// After a salvage: drops the facts about lost things. `lost_state` says that a part of a checkpoint is lost.
     pub(super) fn salvage_facts(&mut self, lost_state: bool) {
-        std::mem::take(&mut self.state.facts).visit(&mut |fact| {
-            if survives_salvage(&self.state, &fact, lost_state) {
-                self.apply_fact(fact);
+        std::mem::take(&mut self.state.facts).visit(&mut Sink::direct(&mut |record| {
+            if let Record::Fact(fact) = record
+                && survives_salvage(&self.state, &fact, lost_state)
+            {
+                self.apply_fact(*fact);
             }
-        });
+        }));
     }
 }
 
 impl Facts {
     /// Visits the facts of a checkpoint. MQI attributes are written with their definitions.
-    pub(super) fn visit(&self, visit: &mut dyn FnMut(Fact)) {
+    pub(super) fn visit(&self, sink: &mut Sink<'_>) {
+        sink.few(|visit| self.visit_except_delays(&mut |fact| visit(fact.into())));
+        sink.each(&self.delays, |&(place, event), &delay, visit| {
+            visit(Fact::Delayed { place, event, delay: Some(delay) }.into());
+        });
+    }
+
+    fn visit_except_delays(&self, visit: &mut dyn FnMut(Fact)) {
         let Self {
             configured,
             compatibility,
@@ -111,7 +124,7 @@ impl Facts {
             hub_filters,
             delegation,
             resolved_homes,
-            delays,
+            delays: _,
             identities,
             leftovers,
             missed,
@@ -148,9 +161,6 @@ impl Facts {
         }
         for subscription in resolved_homes {
             visit(Fact::HomeResolved { subscription: subscription.clone(), holds: true });
-        }
-        for (&(place, event), &delay) in delays {
-            visit(Fact::Delayed { place, event, delay: Some(delay) });
         }
         for (principal, identity) in identities {
             visit(Fact::UserIdentity { principal: principal.clone(), identity: Some(identity.clone()) });

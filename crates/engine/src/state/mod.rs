@@ -20,11 +20,10 @@ use crate::access::Access;
 use crate::admin::StoreCounters;
 use crate::channel::fanout::Fanout;
 use crate::channel::named_object::Object;
-use crate::channel::reader::Reader;
+use crate::channel::reader_table::ReaderTable;
 use crate::client::bridge_positions::BridgePositions;
 use crate::client::send_numbers::SendNumbers;
 use crate::collections::interner::Alike;
-use crate::collections::slots::Slots;
 use crate::collections::table::Table;
 use crate::engine::journal::DiskRoom;
 use crate::join::Join;
@@ -51,6 +50,7 @@ use postroad_model::pattern::BrokerPatterns;
 use postroad_model::settings::{BrokerSettings, NamedObjectSettings};
 use postroad_record::ClockSteps;
 use postroad_selector::Tally;
+use postroad_store::checkpoint::TrackedMap;
 use postroad_store::retired_origins::RetiredOrigins;
 use std::cell::Cell;
 use std::cell::RefCell;
@@ -89,7 +89,7 @@ pub(crate) struct State {
     pub(crate) index_memory: IndexMemory,
     /// A cache, which searches fill while they borrow the state.
     pub(crate) value_indexes: RefCell<ValueIndexes>,
-    pub(crate) objects: Table<ObjectKey, Box<Object>>,
+    pub(crate) objects: TrackedMap<ObjectKey, Box<Object>>,
     pub(crate) object_settings: Alike<NamedObjectSettings>,
     pub(crate) object_names: BTreeMap<SubscriptionId, ObjectKey>,
     pub(crate) next_object: u64,
@@ -137,7 +137,7 @@ pub(crate) struct State {
     pub(crate) retired_origins: RetiredOrigins,
     /// The queues that have a trigger.
     pub(crate) triggers: crate::trigger::Triggers,
-    pub(crate) readers: Slots<Reader>,
+    pub(crate) readers: ReaderTable,
     /// Those of clients.
     pub(crate) selectors: Tally,
     pub(crate) now: Now,
@@ -202,7 +202,7 @@ impl State {
             key_memory: KeyMemory::default(),
             index_memory: IndexMemory::default(),
             value_indexes: RefCell::default(),
-            objects: Table::default(),
+            objects: TrackedMap::default(),
             object_settings: Alike::default(),
             object_names: BTreeMap::new(),
             next_object: 0,
@@ -232,7 +232,7 @@ impl State {
             retired_origins: RetiredOrigins::default(),
             triggers: crate::trigger::Triggers::default(),
             selectors: Tally::default(),
-            readers: Slots::default(),
+            readers: ReaderTable::default(),
             now: Now::default(),
             stamp_time: 0,
             clock_steps: Arc::default(),

@@ -400,10 +400,14 @@ impl Mending {
         self.apply(Record::Unscheduled { store: key, numbers: ranges(&numbers), why: Unscheduling::Purged });
         let state = &mut self.engine.storage().state;
         let store = &mut state.stores[key];
-        let mut held: Vec<StoredEvent> =
-            store.spool.extract_if(.., |_, it| is_lost(it.event())).map(|it| it.1.into_event()).collect();
-        held.extend(store.arrivals.iter().map(|arrival| arrival.event.clone()).filter(is_lost));
-        store.arrivals.retain(|arrival| !is_lost(&arrival.event));
+        let mut held: Vec<StoredEvent> = store
+            .spool
+            .change_all()
+            .extract_if(.., |_, it| is_lost(it.event()))
+            .map(|it| it.1.into_event())
+            .collect();
+        held.extend(store.arrivals.values().map(|arrival| arrival.event.clone()).filter(is_lost));
+        store.arrivals.change_all().retain(|_, arrival| !is_lost(&arrival.event));
         for event in held {
             state.bodies.release(event.body, true);
             ids.push(event.id);

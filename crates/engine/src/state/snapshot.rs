@@ -19,6 +19,7 @@ use postroad_model::id::EventId;
 use postroad_model::message::Message;
 use postroad_model::settings::JoinSettings;
 use postroad_record::{IdRange, Place, Record, StoredBody, StoredEvent, Work};
+use postroad_store::checkpoint::Sink;
 use std::collections::BTreeMap;
 
 /// Bytes after which a piece of a snapshot is given out: only the last one is shorter.
@@ -108,84 +109,90 @@ impl State {
             let deleted = self.stores.awake().filter(|store| store.deleted).map(Peek::Awake);
             deleted.chain(self.all_stores().filter(|store| !store.deleted)).filter(|store| !store.in_memory)
         };
-        stores().for_each(|store| self.visit_definition(&store, visit));
-        self.visit_readers(visit);
+        let sink = &mut Sink::direct(visit);
+        stores().for_each(|store| self.visit_definition(&store, sink));
+        self.visit_readers(sink);
         match form {
-            Form::Plain => self.bodies.checkpoint(visit),
-            Form::Canonical => self.visit_bodies(read, visit),
+            Form::Plain => self.bodies.checkpoint(sink),
+            Form::Canonical => sink.few(|visit| self.visit_bodies(read, visit)),
         }
-        stores().for_each(|store| self.visit_contents(&store, form, visit));
-        self.visit_positions(form, read, visit);
+        stores().for_each(|store| self.visit_contents(&store, form, sink));
+        self.visit_positions(form, read, sink);
     }
 
     /// A store without its events.
-    pub(super) fn visit_definition(&self, store: &Store, visit: &mut dyn FnMut(Record)) {
-        visit_store(store, visit);
+    pub(super) fn visit_definition(&self, store: &Store, sink: &mut Sink<'_>) {
+        sink.few(|visit| visit_store(store, visit));
         if store.deleted {
-            self.visit_jobs(|job| job.store() == Some(store.key), visit);
+            sink.few(|visit| self.visit_jobs(|job| job.store() == Some(store.key), visit));
         }
         if has_durable_memory(store) && !deleted::is_gone(self, store) {
-            visit_memory(store, self.now.wall, visit);
+            store.origins.checkpoint(store.key, sink);
+            store.message_ids.checkpoint(store.key, self.now.wall, store.publisher_dedupe_window(), sink);
         }
     }
 
     /// Named objects, sessions, joins, and all else that follows the stores and precedes their events.
-    pub(super) fn visit_readers(&self, visit: &mut dyn FnMut(Record)) {
-        for object in self.objects.values().filter(|object| object.settings.persistent) {
-            visit(object_created(object));
-        }
-        session::apply::visit_sessions(self, visit);
-        for join in self.joins.values() {
-            self.visit_join(join, visit);
-        }
-        self.topics.visit(visit);
-        self.links.rosters.visit(visit);
+    pub(super) fn visit_readers(&self, sink: &mut Sink<'_>) {
+        sink.each(&self.objects, |_, object, visit| {
+            if object.settings.persistent {
+                visit(object_created(object));
+            }
+        });
+        session::apply::visit_sessions(self, sink);
+        sink.few(|visit| self.joins.values().for_each(|join| self.visit_join(join, visit)));
+        self.topics.visit(sink);
+        sink.few(|visit| self.links.rosters.visit(visit));
 
-        self.access.visit(visit);
-        self.send_numbers.visit(visit);
-        for (key, known, until) in self.retired_origins.iter() {
-            crate::store::unused::retiring(key, known.clone(), until).into_iter().for_each(&mut *visit);
-        }
-        self.bridge_positions.visit(self.level, visit);
-        for (broker, queue) in &self.links.ways {
-            visit(Record::WayLearned { broker: broker.to_string(), queue: queue.to_string() });
-        }
-        for ((queue, to, owner), keys) in self.links.routes_taken.clone() {
-            visit(Record::RouteTaken { queue, to, owner, keys });
-        }
-        self.facts.visit(&mut |fact| visit(fact.into()));
+        self.access.visit(sink);
+        self.send_numbers.visit(sink);
+        self.retired_origins.checkpoint(sink, |key, known, until, visit| {
+            crate::store::unused::retiring(key, known.clone(), until).into_iter().for_each(visit);
+        });
+        sink.few(|visit| {
+            self.bridge_positions.visit(self.level, visit);
+            for (broker, queue) in &self.links.ways {
+                visit(Record::WayLearned { broker: broker.to_string(), queue: queue.to_string() });
+            }
+            for ((queue, to, owner), keys) in self.links.routes_taken.clone() {
+                visit(Record::RouteTaken { queue, to, owner, keys });
+            }
+        });
+        self.facts.visit(sink);
         let deletes = |job: &Job| {
             matches!(
                 job.work,
                 Work::Delete { .. } | Work::Keep { .. } | Work::KeepReader { queue: Some(_), .. }
             )
         };
-        self.visit_jobs(|job| !deletes(job), visit);
+        sink.few(|visit| self.visit_jobs(|job| !deletes(job), visit));
     }
 
     /// The events of a store, and all that belongs to them.
-    pub(super) fn visit_contents(&self, store: &Store, form: Form, visit: &mut dyn FnMut(Record)) {
+    pub(super) fn visit_contents(&self, store: &Store, form: Form, sink: &mut Sink<'_>) {
         match form {
-            Form::Plain => visit_event_pages(store, visit),
-            Form::Canonical => visit_each_event(store, visit),
+            Form::Plain => store.log.checkpoint(store.key, sink),
+            Form::Canonical => sink.few(|visit| visit_each_event(store, visit)),
         }
-        visit_schedule(store, visit);
-        visit_beside_events(store, visit);
-        self.visit_reoffers(store, visit);
+        store.schedule.visit(store.key, sink);
+        visit_beside_events(store, sink);
+        sink.few(|visit| self.visit_reoffers(store, visit));
     }
 
     /// The records with which a checkpoint ends: how far flows, named objects and prepared transactions have come.
-    pub(super) fn visit_positions(&self, form: Form, read: Read<'_>, visit: &mut dyn FnMut(Record)) {
-        self.visit_flows(visit);
-        for object in self.objects.values().filter(|object| object.settings.persistent) {
-            self.visit_object(object, form, read, visit);
-        }
-        self.prepared.visit(visit);
+    pub(super) fn visit_positions(&self, form: Form, read: Read<'_>, sink: &mut Sink<'_>) {
+        self.links.foreign.visit(sink);
+        sink.few(|visit| self.visit_flows(visit));
+        sink.each(&self.objects, |_, object, visit| {
+            if object.settings.persistent {
+                self.visit_object(object, form, read, visit);
+            }
+        });
+        self.prepared.visit(sink);
     }
 
     /// The flows to neighbours and from them. What was given may be with a neighbour, and is nobody else's.
     fn visit_flows(&self, visit: &mut dyn FnMut(Record)) {
-        self.links.foreign.visit(visit);
         for (link, key) in &self.links.names {
             if let Some((name, id)) = self.links.table[key].met.clone() {
                 visit(Record::Met { link: link.to_string(), name, id });
@@ -300,7 +307,7 @@ impl State {
                 visit(Record::Attempted { place: Place::Object(key), event, failed, counted });
             }
         }
-        for (event, added) in reader.outcome_annotations.iter() {
+        for (&event, added) in reader.outcome_annotations.events().iter() {
             let owed = event >= object.low && !reader.done.contains(event);
             if owed && store.log.get(event).is_some_and(|entry| entry.on_disk()) {
                 let (place, annotations) = (Place::Object(key), added.section.clone());
@@ -370,22 +377,6 @@ fn has_durable_memory(store: &Store) -> bool {
     store.remembers_on_disk() || crate::topic::kept::kept_for(&store.name).is_some()
 }
 
-/// Visits the origins and message-ids that a store remembers.
-fn visit_memory(store: &Store, now: u64, visit: &mut dyn FnMut(Record)) {
-    for (origin, known) in store.origins.known() {
-        visit(Record::OriginsKnown { store: store.key, origin, known });
-    }
-    for (message_id, seen) in store.message_ids.durable(now, store.publisher_dedupe_window()) {
-        let (message_id, event, at) = (message_id.to_owned(), seen.event(), seen.at());
-        visit(Record::MessageIdSeen { store: store.key, message_id, event, at });
-    }
-}
-
-/// The events of a store on disk, page by page.
-fn visit_event_pages(store: &Store, visit: &mut dyn FnMut(Record)) {
-    store.log.checkpoint(|page| visit(Record::EventPage { store: store.key, page }));
-}
-
 /// The events of a store on disk, one by one, with what is known of their attempts.
 fn visit_each_event(store: &Store, visit: &mut dyn FnMut(Record)) {
     let place = Place::Store(store.key);
@@ -401,47 +392,36 @@ fn visit_each_event(store: &Store, visit: &mut dyn FnMut(Record)) {
     });
 }
 
-/// Visits scheduled messages, and the numbers that were given.
-fn visit_schedule(store: &Store, visit: &mut dyn FnMut(Record)) {
-    let (key, below) = (store.key, store.schedule.horizon());
-    if below > 1 {
-        visit(Record::NumbersReserved { store: key, below });
-    }
-    for (number, scheduled) in store.schedule.iter().filter(|(_, scheduled)| scheduled.on_disk) {
-        let (due, event) = (scheduled.due, scheduled.event.clone());
-        visit(Record::Scheduled { store: key, number, due, event });
-        if let Some(repeat) = scheduled.repeat.clone() {
-            visit(Record::Repeats { store: key, number, repeat });
-        }
-    }
-}
-
 /// Visits the parts of a store besides its events: publish keys, events held for its joins, arrivals, marks.
-fn visit_beside_events(store: &Store, visit: &mut dyn FnMut(Record)) {
+fn visit_beside_events(store: &Store, sink: &mut Sink<'_>) {
     let key = store.key;
-    for (event, values) in store.keys.iter() {
+    sink.each(store.keys.of_events(), |&event, values, visit| {
         if store.log.get(event).is_some_and(|entry| entry.on_disk()) {
             visit(Record::Keyed { store: key, event, values: values.clone() });
         }
-    }
-    for entry in store.spool.values().filter(|entry| entry.on_disk()) {
-        visit(Record::Spooled { store: key, event: entry.event().clone() });
-    }
-    for (event, added) in store.outcome_annotations.iter() {
+    });
+    sink.each(&store.spool, |_, entry, visit| {
+        if entry.on_disk() {
+            visit(Record::Spooled { store: key, event: entry.event().clone() });
+        }
+    });
+    sink.each(store.outcome_annotations.events(), |&event, added, visit| {
         let entry = store.log.get(event).or_else(|| store.spool.get(&event));
         if entry.is_some_and(|entry| entry.on_disk()) {
             let (place, annotations) = (Place::Store(key), added.section.clone());
             visit(Record::Annotated { place, event, annotations });
         }
-    }
-    for arrival in store.arrivals.iter().filter(|arrival| arrival.on_disk) {
-        let (number, event, duplicate) = (arrival.number, arrival.event.clone(), arrival.duplicate);
-        visit(Record::Arrived { store: key, arrival: number, event, duplicate });
-    }
+    });
+    sink.each(&store.arrivals, |&number, arrival, visit| {
+        if arrival.on_disk {
+            let event = arrival.event.clone();
+            visit(Record::Arrived { store: key, arrival: number, event, duplicate: arrival.duplicate });
+        }
+    });
     if let Kind::Channel(_) = store.kind {
         return;
     }
-    visit_marks(Place::Store(key), store.sent_up_to, store.sent_before_start, visit);
+    sink.few(|visit| visit_marks(Place::Store(key), store.sent_up_to, store.sent_before_start, visit));
 }
 
 fn visit_marks(place: Place, sent: EventId, suspected: EventId, visit: &mut dyn FnMut(Record)) {

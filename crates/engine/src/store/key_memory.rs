@@ -5,6 +5,7 @@ use crate::ingest::event::Facts;
 use crate::scheduler::Now;
 use crate::state::State;
 use crate::store::Store;
+use crate::store::message_ids::MessageIds;
 use crate::store::stores::Stores;
 use crate::view::View;
 use postroad_model::id::BodyId;
@@ -19,6 +20,8 @@ const LEAST: u64 = 16 << 20;
 const COUNT_AFTER: u64 = 2 << 20;
 /// They are also counted after so many milliseconds, if something new was sent.
 const COUNT_EVERY_MS: u64 = 1_000;
+/// Message-ids that one turn frees.
+const FREED_PER_TURN: usize = 4_096;
 
 /// The limit with this value of `[limits] memory`.
 pub(crate) fn limit(memory: u64) -> u64 {
@@ -33,6 +36,10 @@ pub(crate) struct KeyMemory {
     at: u64,
     /// Bytes that were sent since, at most.
     sent: Cell<u64>,
+    /// The last count has left expired ids to the next turn.
+    is_forgetting: bool,
+    /// The ids of deleted stores, until they are freed.
+    discarded: Vec<MessageIds>,
 }
 
 impl State {
@@ -68,9 +75,11 @@ impl KeyMemory {
     /// Counts again if that is due. Near the limit, stores that get no messages forget their old ids, too.
     pub(crate) fn count(&mut self, stores: &mut Stores, now: Now) {
         let sent = self.sent.get();
-        if sent == 0 || (sent < COUNT_AFTER && now.mono < self.at + COUNT_EVERY_MS) {
+        let is_due = sent >= COUNT_AFTER || (sent > 0 && now.mono >= self.at + COUNT_EVERY_MS);
+        if !is_due && !self.is_forgetting {
             return;
         }
+        let mut left = FREED_PER_TURN;
         if self.counted > LEAST / 2 {
             let remembering = stores.shares().filter(|(_, share)| share.key_bytes > 0);
             let has_old =
@@ -79,13 +88,42 @@ impl KeyMemory {
                 .filter_map(|(key, _)| stores.if_awake(key))
                 .filter(has_old)
                 .map(|store| store.key)
+                .take(left)
                 .collect();
             for key in due {
                 let store = &mut stores[key];
-                store.message_ids.forget_old(now.wall, store.publisher_dedupe_window());
+                left -= store.message_ids.forget_old(now.wall, store.publisher_dedupe_window(), left);
             }
         }
-        let counted = stores.recount().key_bytes;
-        *self = Self { counted, at: now.mono, sent: Cell::new(0) };
+        self.is_forgetting = left == 0;
+        self.counted = stores.recount().key_bytes;
+        self.at = now.mono;
+        self.sent.set(0);
+    }
+
+    /// Takes the ids of a deleted store. Freeing millions at once would hold up the engine.
+    pub(crate) fn discard(&mut self, ids: MessageIds) {
+        if ids.memory() > 0 {
+            self.discarded.push(ids);
+        }
+    }
+
+    /// Frees some ids of deleted stores.
+    #[inline]
+    pub(crate) fn free_discarded(&mut self) {
+        let mut left = FREED_PER_TURN;
+        while left > 0
+            && let Some(ids) = self.discarded.last_mut()
+        {
+            left -= ids.forget_old(u64::MAX, 0, left);
+            if left > 0 {
+                self.discarded.pop();
+            }
+        }
+    }
+
+    /// Whether the next turn has ids to free.
+    pub(crate) const fn has_work(&self) -> bool {
+        self.is_forgetting || !self.discarded.is_empty()
     }
 }

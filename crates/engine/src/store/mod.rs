@@ -43,8 +43,9 @@ use postroad_model::id::{BrokerId, EventId, JoinKey, ObjectKey, Origin, StoreKey
 use postroad_model::refusal::Code;
 use postroad_model::settings::{DedupeSettings, PublisherDedupe, StoreType};
 use postroad_record::{IdRange, MadeBy, StoreDefinition, StoredEvent};
+use postroad_store::checkpoint::TrackedMap;
 use postroad_store::durations::{Durations, shifted};
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::admin::StoreCounters;
@@ -144,11 +145,11 @@ pub(crate) struct Store {
     /// The epoch in which a change was last noted (`changes`).
     noted_in: u64,
     /// Events that left the readable store while a join still needs them (FWD-2).
-    pub spool: BTreeMap<EventId, Entry>,
+    pub spool: TrackedMap<EventId, Entry>,
     /// Bytes of the messages of the spool and of the arrivals.
     pub held_bytes: u64,
     /// Arrivals that an archive join has not recorded yet (ARC-3).
-    pub arrivals: VecDeque<Arrival>,
+    pub arrivals: TrackedMap<u64, Arrival>,
     /// The number of the next arrival.
     pub next_arrival: u64,
     /// Joins that read events from here.
@@ -254,9 +255,9 @@ impl Store {
             sent_before_start: 0,
             last_after: Step(0),
             noted_in: 0,
-            spool: BTreeMap::new(),
+            spool: TrackedMap::new(),
             held_bytes: 0,
-            arrivals: VecDeque::new(),
+            arrivals: TrackedMap::new(),
             next_arrival: 1,
             joins_out: BTreeSet::new(),
             archives_out: BTreeSet::new(),

@@ -138,7 +138,7 @@ fn is_unused(store: &Store) -> bool {
     let is_alone = joins_out.is_empty() && archives_out.is_empty() && held_up_by.is_empty() && waiting.is_empty()
         && producers.is_empty();
     is_empty && is_plain && is_alone
-        && origins.is_empty() && message_ids.memory() == 0 && keys.memory() == 0 && outcome_annotations.iter().next().is_none()
+        && origins.is_empty() && message_ids.memory() == 0 && keys.memory() == 0 && outcome_annotations.events().is_empty()
         && match kind {
             Kind::Queue(queue) => is_unused_queue(queue, consumers.len()),
             Kind::Channel(channel) => {

@@ -23,8 +23,9 @@ use postroad_model::id::{BodyId, StoreKey, WallMs};
 use postroad_model::message::Incoming;
 use postroad_model::refusal::{Code, Refusal};
 use postroad_record::{ClockSteps, Extra, Feedback, IdRange, Record, StoredEvent, Unscheduling};
+use postroad_store::checkpoint::{Sink, TrackedMap};
 use postroad_store::durations::{Basis, shifted};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// Messages that one task makes events of at most.
@@ -90,7 +91,7 @@ impl Scheduled {
 /// The messages of one store that wait, by their numbers.
 #[derive(Debug)]
 pub(crate) struct Schedule {
-    waiting: BTreeMap<u64, Scheduled>,
+    waiting: TrackedMap<u64, Scheduled>,
     by_time: BTreeSet<(WallMs, u64)>,
     /// The number of the next one.
     next: u64,
@@ -107,7 +108,7 @@ pub(crate) struct Schedule {
 impl Default for Schedule {
     fn default() -> Self {
         Self {
-            waiting: BTreeMap::new(),
+            waiting: TrackedMap::new(),
             by_time: BTreeSet::new(),
             next: 1,
             durable_next: 1,
@@ -149,6 +150,23 @@ impl Schedule {
         self.waiting.iter().map(|(&number, scheduled)| (number, scheduled))
     }
 
+    /// Describes the scheduled messages and the numbers that were given, for a checkpoint.
+    pub(crate) fn visit(&self, store: StoreKey, sink: &mut Sink<'_>) {
+        let below = self.horizon();
+        if below > 1 {
+            sink.few(|visit| visit(Record::NumbersReserved { store, below }));
+        }
+        sink.each(&self.waiting, |&number, scheduled, visit| {
+            if !scheduled.on_disk {
+                return;
+            }
+            visit(Record::Scheduled { store, number, due: scheduled.due, event: scheduled.event.clone() });
+            if let Some(repeat) = scheduled.repeat.clone() {
+                visit(Record::Repeats { store, number, repeat });
+            }
+        });
+    }
+
     /// The one with this number.
     pub(crate) fn get(&self, number: u64) -> Option<&Scheduled> {
         self.waiting.get(&number)
@@ -168,7 +186,7 @@ impl Schedule {
     /// The system clock has stepped by so many milliseconds.
     pub(crate) fn follow_clock(&mut self, by: i64, steps: &ClockSteps) {
         self.stepped_below = self.next;
-        for scheduled in self.waiting.values_mut() {
+        for scheduled in self.waiting.change_all().values_mut() {
             let bound = steps.shift(scheduled.event.arrived);
             scheduled.due_shift.follow_clock(by, bound);
             scheduled.expiry_shift.follow_clock(by, bound);

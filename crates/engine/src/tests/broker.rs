@@ -135,6 +135,8 @@ pub(super) struct Broker {
     /// Each store rests as soon as it can. Nothing that can be seen may change by it.
     pub rests: bool,
     until_rest: usize,
+    /// Scripts run while a checkpoint is being encoded.
+    pub drafts: bool,
     /// Operators do not wait for answers, so that nothing is synced for them.
     pub hasty: bool,
     /// Messages with this text can't be read back.
@@ -199,6 +201,7 @@ impl Broker {
             pieces: 1,
             rests: true,
             until_rest: 0,
+            drafts: true,
             hasty: false,
             damaged: None,
             slow: false,
@@ -237,6 +240,9 @@ impl Broker {
     /// Replaying the journal, or a snapshot, gives the durable state that there is.
     pub(super) fn check_digest(&mut self) {
         self.sync();
+        let drafted: Option<Vec<_>> = self.engine.draft.is_some().then(|| {
+            std::iter::repeat_with(|| self.engine.draft_checkpoint()).flatten().next().unwrap().collect()
+        });
         let state = |steps: &[Vec<u8>]| {
             let mut engine = replayed(&self.settings, steps, [99; 16], false);
             engine.run(self.now, 0);
@@ -245,6 +251,9 @@ impl Broker {
         let mut snapshot = Vec::new();
         self.engine.snapshot(&mut |piece| snapshot.push(piece.to_vec()));
         let held = (self.digest(), names(&self.engine));
+        if let Some(drafted) = drafted.filter(|drafted| *drafted != snapshot) {
+            assert_eq!(state(&drafted), held, "replay of a checkpoint that took several turns");
+        }
         let present = ((self.now, self.synced.len(), snapshot), held);
         if self.replayed.as_ref() != Some(&present) {
             let ((.., snapshot), held) = &present;

@@ -54,6 +54,7 @@ mod owners;
 mod paging;
 mod passing;
 mod paths;
+mod pauses;
 mod policies;
 mod queues;
 mod remade;

@@ -164,7 +164,14 @@ fn a_broker_without_the_setting_stores_nothing_new_and_its_publications_arrive_o
          b: got B = 3",
     );
     let mut records = 0;
-    net.brokers[1].engine.broker.storage.state.topics.network.visit(&mut |_| records += 1);
+    net.brokers[1]
+        .engine
+        .broker
+        .storage
+        .state
+        .topics
+        .network
+        .visit(&mut postroad_store::checkpoint::Sink::direct(&mut |_| records += 1));
     assert_eq!(records, 0);
     proves("NS-5");
 }

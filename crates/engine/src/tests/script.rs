@@ -101,6 +101,10 @@ pub(super) fn attempted(broker: &mut Broker, line: &str) -> Result<(), Refusal> 
 }
 
 fn one_line(broker: &mut Broker, line: &str, at: &str) -> Done {
+    // A checkpoint stays open across the lines. `check_digest` completes it, and finds any change that it has missed.
+    if broker.drafts {
+        while !broker.engine.advance_draft() {}
+    }
     let words = words(line);
     let mut words = words.iter().map(String::as_str);
     let verb = words.next().unwrap_or_default();

@@ -25,6 +25,7 @@ use postroad_model::id::{EventId, JoinKey};
 use postroad_model::settings::JoinSettings;
 use postroad_network::{Awaited, Key, Network};
 use postroad_record::{MadeBy, Record};
+use postroad_store::checkpoint::{Sink, TrackedMap};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -40,7 +41,7 @@ type Way = (String, String);
 #[derive(Debug, Default)]
 pub(crate) struct Distant {
     /// The ways of each filter, by its name in the network.
-    wanted: BTreeMap<Arc<str>, BTreeMap<Way, Use>>,
+    wanted: TrackedMap<Arc<str>, BTreeMap<Way, Use>>,
     /// For each neighbour the filters in the names of this broker, and how many ways need each.
     filed: BTreeMap<String, BTreeMap<String, u32>>,
     /// Filters to look at now, and with the next tick.
@@ -170,12 +171,12 @@ impl Distant {
     }
 
     /// The durable part, for a checkpoint.
-    pub(crate) fn visit(&self, visit: &mut dyn FnMut(Record)) {
-        for (filter, ways) in &self.wanted {
+    pub(crate) fn visit(&self, sink: &mut Sink<'_>) {
+        sink.each(&self.wanted, |filter, ways, visit| {
             ways.iter()
                 .filter(|(_, used)| used.durable)
                 .for_each(|(way, _)| visit(record(filter, way.clone(), true)));
-        }
+        });
     }
 }
 
@@ -560,7 +561,7 @@ pub(crate) fn apply_wanted(state: &mut State, filter: &str, way: &Way, wanted: b
 /// Takes all filters out before the streams change, or puts them in again.
 pub(super) fn file_all_wanted(state: &mut State, begins: bool) {
     let wanted = std::mem::take(&mut state.topics.distant.wanted);
-    for (filter, ways) in &wanted {
+    for (filter, ways) in wanted.iter() {
         ways.keys().for_each(|(_, via)| file_wanted(state, filter, via, begins));
     }
     state.topics.distant.wanted = wanted;

@@ -26,6 +26,7 @@ pub(crate) mod virtual_topic;
 
 use crate::topic::abroad::Abroad;
 use postroad_model::id::{EventId, StoreKey};
+use postroad_store::checkpoint::Sink;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -78,8 +79,8 @@ pub(crate) struct Topics {
 
 impl Topics {
     /// The durable part that no store holds, for a checkpoint.
-    pub(crate) fn visit(&self, visit: &mut dyn FnMut(postroad_record::Record)) {
-        self.distant.visit(visit);
-        self.network.visit(visit);
+    pub(crate) fn visit(&self, sink: &mut Sink<'_>) {
+        self.distant.visit(sink);
+        self.network.visit(sink);
     }
 }

@@ -14,6 +14,7 @@ use crate::transaction::{Enlisted, Put, Taken, Transaction};
 use postroad_model::id::{EventId, ObjectKey};
 use postroad_model::message::Message;
 use postroad_record::{Decision, PreparedAcks, PreparedBranch, PreparedSend, Record, Xid};
+use postroad_store::checkpoint::{Sink, TrackedMap};
 use std::collections::BTreeMap;
 
 /// Decisions of managers that are remembered, and as many of operators. The oldest goes first.
@@ -24,11 +25,11 @@ const NO_CONSUMER: ConsumerKey = ConsumerKey { index: u32::MAX, generation: u32:
 /// The branches that are prepared, and the decisions that a manager may still ask for.
 #[derive(Debug, Default)]
 pub(crate) struct Prepared {
-    pub(crate) branches: BTreeMap<Xid, PreparedBranch>,
+    pub(crate) branches: TrackedMap<Xid, PreparedBranch>,
     /// Each with its key in `by_age`.
     decisions: BTreeMap<Xid, (Decision, u64)>,
     /// Those of managers, and those of operators.
-    by_age: [BTreeMap<u64, Xid>; 2],
+    by_age: [TrackedMap<u64, Xid>; 2],
 }
 
 impl Prepared {
@@ -64,19 +65,23 @@ impl Prepared {
 
     /// A named object was deleted or moved. Its number may belong to another one after a start.
     pub(crate) fn forget_object(&mut self, object: ObjectKey) {
-        for branch in self.branches.values_mut() {
-            branch.acks.retain(|acks| acks.object != Some(object));
+        let affected =
+            self.branches.iter().filter(|(_, it)| it.acks.iter().any(|acks| acks.object == Some(object)));
+        for xid in affected.map(|(xid, _)| xid.clone()).collect::<Vec<Xid>>() {
+            self.branches[&xid].acks.retain(|acks| acks.object != Some(object));
         }
     }
 
     /// The records that bring all of it back. They stand behind those of the messages.
-    pub(crate) fn visit(&self, visit: &mut dyn FnMut(Record)) {
-        for xid in self.by_age.iter().flat_map(BTreeMap::values) {
-            visit(Record::Resolved { xid: xid.clone(), decision: self.decision(xid).cloned() });
+    pub(crate) fn visit(&self, sink: &mut Sink<'_>) {
+        for by_age in &self.by_age {
+            sink.each(by_age, |_, xid, visit| {
+                visit(Record::Resolved { xid: xid.clone(), decision: self.decision(xid).cloned() });
+            });
         }
-        for (xid, branch) in &self.branches {
+        sink.each(&self.branches, |xid, branch, visit| {
             visit(Record::Prepared { xid: xid.clone(), branch: Box::new(branch.clone()) });
-        }
+        });
     }
 }
 

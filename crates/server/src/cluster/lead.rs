@@ -4,6 +4,7 @@ use crate::clock::Clock;
 use crate::cluster::backfill::{Backfills, Batch};
 use crate::cluster::damage::{Lacking, Spares};
 use crate::cluster::requests::{Change, Changed, Requests};
+use crate::cluster::state::CopyRequest;
 use crate::cluster::takeover::{Candidate, Step};
 use crate::cluster::transport::Transport;
 use crate::cluster::{Amendment, Common, Postponed, Receiver, health, sites};
@@ -115,6 +116,8 @@ pub(crate) struct LeaderTasks {
     inbox: mpsc::UnboundedReceiver<FromMember>,
     transport: Transport,
     next_tick: u64,
+    /// Members that wait while the state is encoded, in the order of their requests.
+    copy_requests: VecDeque<CopyRequest>,
     /// Copies of the state that wait until all that they hold is safe.
     copies: Vec<(StateCopy, oneshot::Sender<Result<StateCopy, Postponed>>)>,
     known: BTreeMap<MemberId, String>,
@@ -145,6 +148,7 @@ impl LeaderTasks {
             inbox,
             transport,
             next_tick: 0,
+            copy_requests: VecDeque::new(),
             copies: Vec::new(),
             known: BTreeMap::new(),
             level: None,
@@ -206,11 +210,9 @@ impl LeaderTasks {
             FromMember::Copy(member, receiver, answer)
                 if receiver.generation <= engine.engine().generation() =>
             {
-                engine.flush()?;
                 match engine.group_mut().map(|group| receiver.check(member, group)) {
                     Some(Err(refusal)) => drop(answer.send(Err(refusal))),
-                    // Without one who asked tries again.
-                    _ => self.copies.extend(engine.copy_state().map(|copy| (copy, answer))),
+                    _ => self.copy_requests.push_back(CopyRequest { answer, since: clock.mono() }),
                 }
             }
             FromMember::List(answer) => {
@@ -249,6 +251,22 @@ impl LeaderTasks {
             other => return self.take_of_sites(engine, other),
         }
         Ok(())
+    }
+
+    /// Encodes more of the snapshot that a member waits for. Call it once in each turn, after the flush.
+    pub(crate) fn prepare_copy(&mut self, engine: &mut DurableEngine<EffectSender>, now: u64) {
+        self.copy_requests.retain(|request| !request.answer.is_closed());
+        let is_ready =
+            |request: &mut CopyRequest| (0..request.slices_per_turn(now)).any(|_| engine.prepare_copy());
+        if let Some(request) = self.copy_requests.pop_front_if(is_ready) {
+            // Without a copy, the member asks again.
+            self.copies.extend(engine.copy_state().map(|copy| (copy, request.answer)));
+        }
+        if self.copy_requests.is_empty() {
+            engine.end_copying();
+        } else if let Some(group) = engine.group_mut() {
+            group.note_transfer();
+        }
     }
 
     fn concerns_of(&self, member: &MemberView) -> Concerns {

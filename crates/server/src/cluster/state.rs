@@ -81,6 +81,21 @@ impl Receiver {
     }
 }
 
+/// A member's request for a snapshot that is not encoded yet.
+#[derive(Debug)]
+pub(super) struct CopyRequest {
+    pub(super) answer: tokio::sync::oneshot::Sender<Result<StateCopy, Postponed>>,
+    /// Its monotonic time in milliseconds.
+    pub(super) since: u64,
+}
+
+impl CopyRequest {
+    /// The request times out after ten seconds, so a busy leader doubles its effort every second.
+    pub(super) fn slices_per_turn(&self, now: u64) -> u64 {
+        1 << (now.saturating_sub(self.since) / 1_000).min(5)
+    }
+}
+
 /// Sends the state to a member. Blocks, and reads from the disk.
 pub(crate) fn send_state(
     mut copy: StateCopy,

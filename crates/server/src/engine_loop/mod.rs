@@ -399,10 +399,13 @@ impl EngineLoop {
         let more = self.engine.run(now, TASKS_PER_TURN) || commands_wait;
         self.tell_time();
         self.engine.flush()?;
+        if let Some(leader) = &mut self.leader {
+            leader.prepare_copy(&mut self.engine, now.mono);
+        }
         self.pass_on()?;
         self.log_full_disk();
         self.settling.take_if(|_| !self.engine.engine().awaits_neighbours());
-        Ok(more)
+        Ok(more || self.engine.has_encoding_work())
     }
 
     /// A member measures its writes for its health report.

@@ -2,6 +2,7 @@
 
 use super::page::{Body, BodyPage, ColdCounts, slot};
 use super::{Bodies, number};
+use crate::checkpoint::Sink;
 use crate::pages::{Frozen, Leaf};
 use bytes::Bytes;
 use postroad_model::id::BodyId;
@@ -43,7 +44,7 @@ impl Bodies {
         let is_ascending = bodies.windows(2).all(|pair| pair[0].id < pair[1].id);
         let is_one_page = number(first.id) == number(last.id);
         let durable = page.len() - rest.len();
-        let frozen = || Frozen { bytes: page[..durable].into(), durable, all_on_disk: true, appended: 0 };
+        let frozen = || Frozen { bytes: page[..durable].into(), durable, all_on_disk: false, appended: 0 };
         if !is_ascending || !is_one_page || !self.pages.push(number(first.id), frozen) {
             bodies.iter().for_each(|body| self.restore(body));
             return Ok(());
@@ -81,7 +82,7 @@ impl Bodies {
 
     /// Frees the bodies without holders whose ids are below `below`, except those in the sorted list `except`.
     pub fn sweep_below(&mut self, below: BodyId, except: &[BodyId]) {
-        let numbers: Vec<u64> = self.pages.leaves(0).map(|(number, _)| number).collect();
+        let numbers: Vec<u64> = self.pages_to_sweep().map(|(number, _)| number).collect();
         for number in numbers {
             let unheld = self.pages.leaf(number).map(|leaf| match leaf.if_cold() {
                 Some(frozen) => ColdCounts::of(frozen).unheld(),
@@ -105,33 +106,13 @@ impl Bodies {
             Some(frozen) => ColdCounts::of(frozen).held_in_memory(),
             None => leaf.peek(|page| page.ids_where(is_meant)),
         };
-        self.leaves().flat_map(of_leaf).collect()
+        self.pages_to_sweep().flat_map(|(_, leaf)| of_leaf(leaf)).collect()
     }
 
     /// Emits the records of a checkpoint: the places of all written bodies. A body that has no place yet is emitted whole.
-    pub fn checkpoint(&self, emit: &mut dyn FnMut(Record)) {
-        debug_assert!(self.are_accounts_exact(), "the message cache counters are inconsistent");
-        self.leaves().for_each(|leaf| emit_page(leaf, emit));
-    }
-
-    /// Begins a checkpoint that takes the pages one by one.
-    pub fn begin_checkpoint(&mut self) {
-        debug_assert!(self.are_accounts_exact(), "the message cache counters are inconsistent");
-        self.pages.begin_checkpoint();
-    }
-
-    /// Emits the records of the first page from number `from` on that this checkpoint lacks, or that has changed since it was
-    /// emitted. Returns the number of that page.
-    pub fn checkpoint_changed_page(&mut self, from: u64, emit: &mut dyn FnMut(Record)) -> Option<u64> {
-        let (number, leaf) = self.pages.next_for_checkpoint(from)?;
-        emit_page(leaf, emit);
-        Some(number)
-    }
-
-    /// Whether the page with this number exists.
-    #[must_use]
-    pub fn has_page(&self, number: u64) -> bool {
-        self.pages.leaf(number).is_some()
+    pub fn checkpoint(&self, sink: &mut Sink<'_>) {
+        sink.few(|_| debug_assert!(self.are_accounts_exact(), "the message cache counters are inconsistent"));
+        sink.collection(&self.pages, |_, leaf, emit| emit_page(leaf, emit));
     }
 
     /// Emits each body that has a durable holder, with its contents. `read` fetches evicted bodies; an unreadable one is empty.
@@ -157,6 +138,11 @@ impl Bodies {
     fn remove(&mut self, id: BodyId) {
         let taken = self.pages.change(number(id)).and_then(|page| page.take(slot(id.0)));
         self.forget(id, taken);
+    }
+
+    /// The pages that may have a body without a durable holder. The packed pages of a persistent backlog are not among them.
+    fn pages_to_sweep(&self) -> impl Iterator<Item = (u64, &Leaf<BodyPage>)> {
+        self.pages.leaves(0).filter(|(_, leaf)| !leaf.if_cold().is_some_and(|page| page.all_on_disk))
     }
 
     fn leaves(&self) -> impl Iterator<Item = &Leaf<BodyPage>> {

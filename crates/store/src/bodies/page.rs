@@ -224,6 +224,7 @@ impl ColdCounts {
 
     /// Writes the counts into their page.
     pub(super) fn put_into(self, frozen: &mut Frozen) {
+        frozen.all_on_disk = !self.holders.contains(&0) && !self.durable_holders.contains(&0);
         let mut bytes = frozen.bytes[..frozen.durable].to_vec();
         put_column(self.holders.into_iter(), &mut bytes);
         put_column(self.durable_holders.into_iter(), &mut bytes);
@@ -251,7 +252,8 @@ impl Freeze for BodyPage {
         let durable = bytes.len();
         put_column(self.live().map(|body| u64::from(body.holders)), &mut bytes);
         put_column(self.live().map(|body| u64::from(body.durable_holders)), &mut bytes);
-        Some(Frozen { bytes: bytes.into_boxed_slice(), durable, all_on_disk: true, appended: 0 })
+        let all_on_disk = self.live().all(|body| body.holders > 0 && body.durable_holders > 0);
+        Some(Frozen { bytes: bytes.into_boxed_slice(), durable, all_on_disk, appended: 0 })
     }
 
     fn thaw(frozen: &Frozen) -> Self {

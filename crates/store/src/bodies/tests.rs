@@ -277,11 +277,11 @@ impl Pair {
     fn check_restore(&self) {
         let mut restored = Bodies::default();
         restored.begin_replay();
-        self.bodies.checkpoint(&mut |record| {
+        self.bodies.checkpoint(&mut crate::checkpoint::Sink::direct(&mut |record| {
             if let Record::BodyPage { page } = record {
                 restored.restore_page(&page).unwrap();
             }
-        });
+        }));
         assert_eq!(restored.segments(), self.bodies.segments());
         let held: Vec<StoredBody> = self.bodies.stored().step_by(2).collect();
         let bytes = restored.hold_restored(&held.iter().map(|body| body.id).collect::<Vec<_>>());

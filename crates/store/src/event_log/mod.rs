@@ -6,12 +6,13 @@ mod page;
 
 pub use entry::{Entry, Hold};
 
+use crate::checkpoint::Sink;
 use crate::missing;
 use crate::pages::{Frozen, Growth, Leaf, Pages};
 use bytes::Bytes;
 use page::{EventPage, append};
-use postroad_model::id::{EventId, Step, WallMs};
-use postroad_record::{Extra, PAGE as SLOTS, PageError, PagedEvent, first_event, take_events, take_number};
+use postroad_model::id::{EventId, Step, StoreKey, WallMs};
+use postroad_record::{Extra, PAGE as SLOTS, PageError, PagedEvent, Record, first_event, take_events};
 use std::ops::Index;
 use std::sync::Arc;
 
@@ -28,11 +29,12 @@ const BUSY_PAGES: usize = 96;
 pub struct EventLog {
     pages: Pages<EventPage>,
     len: u64,
+    len_on_disk: u64,
 }
 
 impl Default for EventLog {
     fn default() -> Self {
-        Self { pages: Pages::new(HOT_PAGES), len: 0 }
+        Self { pages: Pages::new(HOT_PAGES), len: 0, len_on_disk: 0 }
     }
 }
 
@@ -51,16 +53,10 @@ impl EventLog {
         self.len == 0
     }
 
-    /// How many of them are on disk. Cold pages stay cold.
-    pub fn len_on_disk(&self) -> u64 {
-        let of_leaf = |leaf: &Leaf<EventPage>| {
-            let whole = leaf.if_cold().filter(|page| page.all_on_disk && page.appended == 0);
-            // A page begins with the number of its events.
-            whole.and_then(|page| take_number(&mut &*page.bytes)).unwrap_or_else(|| {
-                leaf.peek(|page| page.from(0).filter(|entry| entry.on_disk).count() as u64)
-            })
-        };
-        self.leaves().map(of_leaf).sum()
+    /// How many of them are on disk.
+    #[must_use]
+    pub const fn len_on_disk(&self) -> u64 {
+        self.len_on_disk
     }
 
     /// Adds an event.
@@ -68,8 +64,11 @@ impl EventLog {
     pub fn push(&mut self, entry: Entry) {
         let id = entry.event.id;
         self.begin_page(id / PAGE);
-        let is_new = self.pages.make(id / PAGE).put(index(id), entry);
-        self.len += u64::from(is_new);
+        self.len_on_disk += u64::from(entry.on_disk);
+        match self.pages.make(id / PAGE).put(index(id), entry) {
+            Some(replaced) => self.len_on_disk -= u64::from(replaced.on_disk),
+            None => self.len += 1,
+        }
     }
 
     /// Adds an event whose id is above all others. A page that lies cold stays so: nobody is reading there.
@@ -78,6 +77,7 @@ impl EventLog {
             Some(page) => {
                 append(page, &entry);
                 self.len += 1;
+                self.len_on_disk += u64::from(entry.on_disk);
             }
             None => self.push(entry),
         }
@@ -100,6 +100,7 @@ impl EventLog {
             return Err(PageError::MISPLACED);
         }
         self.len += events.len() as u64;
+        self.len_on_disk += events.len() as u64;
         Ok(events)
     }
 
@@ -166,6 +167,7 @@ impl EventLog {
         let is_empty = page.live == 0;
         let can_grow = page.end() < SLOTS;
         self.len -= 1;
+        self.len_on_disk -= u64::from(entry.on_disk);
         // The last page stays while it can still grow, so that a queue that is drained as fast as it is filled
         // does not allocate a page for each message.
         if is_empty && !(can_grow && self.pages.last() == Some(number)) {
@@ -238,18 +240,23 @@ impl EventLog {
     }
 
     /// Emits the events that are on disk, one encoded page at a time, for [`Self::restore`]. Cold pages stay cold.
-    pub fn checkpoint(&self, mut emit: impl FnMut(Bytes)) {
-        debug_assert_eq!(self.count_from(0, |_| true), self.len, "the log's event count is inconsistent");
-        for leaf in self.leaves() {
+    pub fn checkpoint(&self, store: StoreKey, sink: &mut Sink<'_>) {
+        sink.few(|_| {
+            debug_assert_eq!(self.count_from(0, |_| true), self.len, "the log's event count is inconsistent");
+            debug_assert_eq!(self.count_from(0, Entry::on_disk), self.len_on_disk);
+        });
+        sink.collection(&self.pages, |_, leaf, emit| {
             if let Some(frozen) = leaf.if_cold().filter(|frozen| frozen.all_on_disk && frozen.appended == 0) {
-                emit(Bytes::copy_from_slice(&frozen.bytes[..frozen.durable]));
-                continue;
+                return emit(Record::EventPage {
+                    store,
+                    page: Bytes::copy_from_slice(&frozen.bytes[..frozen.durable]),
+                });
             }
             let mut page = Vec::new();
             if leaf.peek(|events| events.put_durable(&mut page)) {
-                emit(page.into());
+                emit(Record::EventPage { store, page: page.into() });
             }
-        }
+        });
     }
 
     /// The number of pages that are unpacked.
@@ -406,7 +413,13 @@ mod tests {
         log.cool_all();
         assert_eq!(log.hot_pages(), 0);
         let mut restored = EventLog::default();
-        log.checkpoint(|page| assert!(!restored.restore(&page).unwrap().is_empty()));
+        log.checkpoint(
+            StoreKey(0),
+            &mut Sink::direct(&mut |record| {
+                let Record::EventPage { page, .. } = record else { panic!("{record:?}") };
+                assert!(!restored.restore(&page).unwrap().is_empty());
+            }),
+        );
         assert_eq!(restored.len(), log.len_on_disk());
         assert!(
             restored.from(0).map(Entry::event).eq(log.from(0).filter(|it| it.on_disk()).map(Entry::event))

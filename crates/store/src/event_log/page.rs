@@ -51,9 +51,9 @@ impl EventPage {
         self.base = at;
     }
 
-    /// Puts an event at a place in the page; false if one was replaced.
+    /// Puts an event into its place, and returns the one that was there.
     #[inline]
-    pub(super) fn put(&mut self, at: usize, entry: Entry) -> bool {
+    pub(super) fn put(&mut self, at: usize, entry: Entry) -> Option<Entry> {
         if self.live == 0 {
             self.slots.clear();
             (self.base, self.low) = (at, 0);
@@ -64,15 +64,15 @@ impl EventPage {
         if self.slots.len() == at {
             self.slots.push(Some(entry));
             self.live += 1;
-            return true;
+            return None;
         }
         if self.slots.len() < at {
             self.slots.resize_with(at + 1, || None);
         }
         self.low = self.low.min(at);
-        let is_new = self.slots[at].replace(entry).is_none();
-        self.live += u32::from(is_new);
-        is_new
+        let replaced = self.slots[at].replace(entry);
+        self.live += u32::from(replaced.is_none());
+        replaced
     }
 
     /// Takes an event out of its place.

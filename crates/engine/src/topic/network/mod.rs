@@ -39,6 +39,7 @@ use crate::topic::settings;
 use postroad_model::definition::Subscriptions;
 use postroad_model::id::{ObjectKey, StoreKey, WallMs};
 use postroad_record::Record;
+use postroad_store::checkpoint::{Sink, TrackedMap};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -46,7 +47,7 @@ use std::sync::Arc;
 #[derive(Debug, Default)]
 pub(crate) struct Shared {
     /// By their ids. Those that have ended stay for a while.
-    registers: BTreeMap<Arc<str>, Register>,
+    registers: TrackedMap<Arc<str>, Register>,
     /// Those that have ended, the oldest first.
     ended: BTreeSet<(WallMs, Arc<str>)>,
     /// The ids of which other brokers say something.
@@ -93,15 +94,15 @@ impl Shared {
     }
 
     /// For a checkpoint.
-    pub(crate) fn visit(&self, visit: &mut dyn FnMut(Record)) {
-        for (id, register) in &self.registers {
+    pub(crate) fn visit(&self, sink: &mut Sink<'_>) {
+        sink.each(&self.registers, |id, register, visit| {
             visit(Record::SubscriptionKnown { id: id.to_string(), text: Some(register.text()) });
-        }
+        });
         if self.leaf_until != 0 {
-            visit(Record::LeafUntil { until: self.leaf_until });
+            sink.few(|visit| visit(Record::LeafUntil { until: self.leaf_until }));
         }
-        self.skipped.visit(visit);
-        self.retained.visit(visit);
+        sink.few(|visit| self.skipped.visit(visit));
+        self.retained.visit(sink);
     }
 
     /// Notes that the entry of this subscription has changed in the network table.

@@ -18,6 +18,7 @@ use postroad_model::message::Message;
 use postroad_model::refusal::Refusal;
 use postroad_network::{Key, Network, Retains};
 use postroad_record::{Extra, Record, Removal, StoredEvent};
+use postroad_store::checkpoint::{Sink, TrackedMap};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -50,7 +51,7 @@ pub(crate) struct Exchange {
     revision: u32,
     /// The stamp and the number of each removal, and the topics in the order of these numbers.
     removed: BTreeMap<Arc<str>, (Stamp, u64)>,
-    order: BTreeMap<u64, Arc<str>>,
+    order: TrackedMap<u64, Arc<str>>,
     removals: u64,
     told: BTreeMap<String, Told>,
     /// The log has told that there was no room for a retained publication.
@@ -96,10 +97,10 @@ impl Exchange {
         }
     }
 
-    pub(super) fn visit(&self, visit: &mut dyn FnMut(Record)) {
-        for topic in self.order.values() {
+    pub(super) fn visit(&self, sink: &mut Sink<'_>) {
+        sink.each(&self.order, |_, topic, visit| {
             visit(Record::RetainedRemoved { topic: topic.to_string(), stamp: Some(self.removed[topic].0) });
-        }
+        });
     }
 }
 
