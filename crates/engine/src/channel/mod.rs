@@ -236,7 +236,11 @@ impl Broker {
                     && self.has_window(consumer)
                     && self.storage.state.is_here(reader.store, id) =>
             {
-                if self.consumer_wants(consumer, reader.store, id) {
+                let store = reader.store;
+                if self.consumer_wants(consumer, store, id) {
+                    if !self.reserve_event(consumer, store, id) {
+                        return self.storage.fall_behind(key, id);
+                    }
                     self.send_to_reader(key, consumer, id);
                 } else if let Some(reader) = self.storage.state.readers.get_mut(key) {
                     reader.passed.insert(id, id);
@@ -331,7 +335,10 @@ impl Broker {
                     if !is_paused && self.has_window(consumer) =>
                 {
                     let store = self.clients.consumers.get(consumer).map(|consumer| consumer.store);
-                    if store.is_some_and(|store| !self.load_or_wait(store, id, Task::Feed(key))) {
+                    if store.is_some_and(|store| {
+                        !self.reserve_event(consumer, store, id)
+                            || !self.load_or_wait(store, id, Task::Feed(key))
+                    }) {
                         return false;
                     }
                     self.send_or_pass(key, consumer, id);

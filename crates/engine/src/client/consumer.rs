@@ -84,6 +84,8 @@ pub(crate) struct Consumer {
     pub held: bool,
     /// Bytes sent that its connection has not counted yet.
     pub uncounted: u64,
+    /// It waits for its turn to get a large message (`delivery_memory`).
+    pub awaits_memory: bool,
     /// Deliveries without outcome.
     open: Unsettled,
     /// The step that its latest delivery waits for. Later deliveries wait at least as long, so that a link keeps its
@@ -136,6 +138,7 @@ impl Consumer {
             is_bridge: false,
             held: false,
             uncounted: 0,
+            awaits_memory: false,
             open: Unsettled::default(),
             after: Step(0),
             withheld: Withheld::default(),
@@ -162,7 +165,7 @@ impl Consumer {
     /// The same without the credit of its composite. An idle part stays in the ring of its queue while that is used up.
     #[must_use]
     pub(crate) fn unshared_window(&self, max_window: u32) -> u64 {
-        if self.held || self.under_way.as_ref().is_some_and(|sent| sent.room() == 0) {
+        if self.held || self.awaits_memory || self.under_way.as_ref().is_some_and(|sent| sent.room() == 0) {
             return 0;
         }
         let credit = self.limit.saturating_sub(self.sent);

@@ -10,6 +10,7 @@ pub(crate) mod consume;
 pub(crate) mod consumer;
 pub(crate) mod delays;
 pub(crate) mod deliver;
+pub(crate) mod delivery_memory;
 mod disconnect;
 mod durable_alias;
 pub(crate) mod flow_window;
@@ -79,6 +80,7 @@ pub(crate) struct Clients {
     pub(crate) latest_extra: Option<Arc<Extra>>,
     /// Bytes of messages on the way to all connections.
     pub(crate) on_the_way: i64,
+    delivery_memory: delivery_memory::DeliveryMemory,
     /// Producers that get no credit because the messages held take as much memory as they may.
     pub(crate) starved: BTreeSet<ProducerKey>,
     returns: returns::Returns,
@@ -122,6 +124,7 @@ impl Clients {
     pub(crate) fn forget(&mut self, id: ConnId) {
         let Some(gone) = self.conns.remove(&id) else { return };
         self.on_the_way -= gone.on_the_way;
+        self.delivery_memory.forget(id);
         self.checking_user_id.remove(&id);
         self.tokens.forget(id);
         self.forget_watches(id, LinkNo(0)..=LinkNo(u32::MAX));

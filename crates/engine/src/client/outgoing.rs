@@ -4,6 +4,7 @@
 use crate::broker::Broker;
 use crate::client::composite::turns;
 use crate::client::consumer::{Consumer, Source};
+use crate::client::delivery_memory::{DeliveryMemory, LARGE};
 use crate::client::{Clients, Conn};
 use crate::command::{ConnId, ConsumerKey};
 use crate::scheduler::Task;
@@ -13,8 +14,9 @@ use crate::scheduler::Task;
 const HELD_FROM: i64 = 1024 * 1024;
 /// The same while many connections do not read: more than twice what is told of at once.
 const HELD_IN_CROWD: i64 = 56 * 1024;
-/// Bytes on the way to all connections from which on that holds.
-const CROWD: i64 = 64 * 1024 * 1024;
+/// Bytes on the way to all connections from which on that holds: a quarter of `[limits] memory`, within these bounds.
+const MIN_CROWD: u64 = 8 * 1024 * 1024;
+const MAX_CROWD: u64 = 64 * 1024 * 1024;
 /// A consumer's own count is added to its connection's when it has reached this, so that small messages cost no look
 /// at the connection each.
 const COUNTED_FROM: u64 = 16 * 1024;
@@ -57,8 +59,8 @@ impl Throughput {
 
 impl Conn {
     /// Bytes on the way to it from which on its consumers are held, while so many are on the way to all connections.
-    fn held_from(&self, to_all: i64, now: u64) -> i64 {
-        if to_all >= CROWD {
+    fn held_from(&self, to_all: i64, memory: &DeliveryMemory, now: u64) -> i64 {
+        if to_all >= (memory.limit() / 2).clamp(MIN_CROWD, MAX_CROWD).cast_signed() {
             return HELD_IN_CROWD;
         }
         self.throughput.as_ref().map_or(HELD_FROM, |throughput| throughput.ahead(now).max(HELD_FROM))
@@ -66,6 +68,15 @@ impl Conn {
 }
 
 impl Consumer {
+    /// The task that sends it messages.
+    pub(super) const fn task(&self, key: ConsumerKey) -> Task {
+        match self.source {
+            Source::Queue => Task::Dispatch(self.store),
+            Source::Reader(reader) => Task::Feed(reader),
+            Source::Browser { .. } => Task::Browse(key),
+        }
+    }
+
     /// Whether it is time to add its bytes to the count of its connection.
     pub(crate) const fn has_much_uncounted(&self) -> bool {
         self.uncounted >= COUNTED_FROM
@@ -95,7 +106,11 @@ impl Clients {
         let state = self.conns.get_mut(&conn)?;
         state.on_the_way = state.on_the_way.saturating_add_unsigned(bytes);
         self.on_the_way = self.on_the_way.saturating_add_unsigned(bytes);
-        let is_too_much = !state.held && state.on_the_way >= state.held_from(self.on_the_way, now);
+        if bytes >= LARGE {
+            self.delivery_memory.note_sent(key, conn, state.on_the_way);
+        }
+        let is_too_much =
+            !state.held && state.on_the_way >= state.held_from(self.on_the_way, &self.delivery_memory, now);
         if is_too_much {
             (state.held, state.passing) = (true, PASSING);
         }
@@ -127,13 +142,17 @@ impl Broker {
         if let Some(throughput) = &mut state.throughput {
             throughput.note_written(bytes, now);
         }
+        self.clients.delivery_memory.note_written(conn, bytes, now);
         // Consumers may not have counted all of these bytes yet, so the number can fall below zero for a while.
         state.on_the_way = state.on_the_way.saturating_sub_unsigned(bytes);
         self.clients.on_the_way = self.clients.on_the_way.saturating_sub_unsigned(bytes);
         // Passing messages get half of the link at most. Otherwise they could keep it held, and larger ones waiting, for ever.
         state.passing = state.passing.saturating_add(bytes / 2).min(PASSING);
         // They go on once half of it is left.
-        if state.held && state.on_the_way <= state.held_from(self.clients.on_the_way, now) / 2 {
+        if state.held
+            && state.on_the_way
+                <= state.held_from(self.clients.on_the_way, &self.clients.delivery_memory, now) / 2
+        {
             state.held = false;
             self.hold_consumers(conn, false);
         }
@@ -152,14 +171,10 @@ impl Broker {
                 continue;
             }
             consumer.held = hold;
-            let (store, source) = (consumer.store, consumer.source);
+            let task = consumer.task(key);
             self.note_window(key);
             if !hold {
-                self.storage.work.schedule(match source {
-                    Source::Queue => Task::Dispatch(store),
-                    Source::Reader(reader) => Task::Feed(reader),
-                    Source::Browser { .. } => Task::Browse(key),
-                });
+                self.storage.work.schedule(task);
             }
         }
         turns::note_held(self, conn);

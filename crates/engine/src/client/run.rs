@@ -7,6 +7,7 @@ use crate::broker::Broker;
 use crate::channel::reader::{Pending, Position, ReaderKey};
 use crate::client::Clients;
 use crate::client::deliver::DeliveredFrom;
+use crate::client::delivery_memory::LARGE;
 use crate::command::{ConnId, ConsumerKey};
 use crate::effect::Step;
 use crate::report::Reporter;
@@ -59,7 +60,7 @@ impl<'a> Run<'a> {
         if is_expired || (entry.on_disk() && entry.event().id > self.marked_up_to) {
             return None;
         }
-        self.state.bodies.get(entry.event().body)
+        self.state.bodies.get(entry.event().body).filter(|message| (message.len() as u64) < LARGE)
     }
 
     /// Makes a delivery; whether the run may go on.

@@ -230,6 +230,9 @@ impl Broker {
         self.count_on_the_way(key);
         super::watch::note_leaving(self, key);
         let Some(consumer) = self.clients.consumers.remove(key) else { return };
+        if consumer.awaits_memory {
+            self.clients.delivery_memory.cancel(key);
+        }
         if let Some(conn) = self.clients.conns.get_mut(&consumer.conn) {
             conn.consumers.remove(&key);
         }

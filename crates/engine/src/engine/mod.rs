@@ -110,6 +110,7 @@ impl Engine {
         if !self.storage().work.costly.is_empty() {
             self.run_costly_tasks(budget);
         }
+        self.broker.review_delivery_memory();
         self.storage().work.has_tasks() || self.state().key_memory.has_work()
     }
 
@@ -389,8 +390,8 @@ impl Engine {
             Task::Release(store) => self.broker.release_producers(store),
             Task::Job(job) => self.broker.run_job(job),
             Task::BacklogCount(number) => self.broker.go_on_counting(number),
-            // `retry_requests` carries it out.
-            Task::Request(_) => false,
+            // `retry_requests` and `review_delivery_memory` carry these out.
+            Task::Request(_) | Task::DeliveryMemory => false,
             Task::PlanRoutes(queue) => {
                 plan::plan_routes(&mut self.broker, queue);
                 // Its statement about the queue's owners may be new.

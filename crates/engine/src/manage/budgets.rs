@@ -4,7 +4,6 @@ use crate::admin::{BudgetShare, BudgetView};
 use crate::broker::Broker;
 use crate::client::{Conn, holdings};
 use crate::message::outcome_annotations;
-use crate::state::State;
 use crate::store::totals::Tally;
 use crate::store::{Store, index_memory, key_memory};
 use postroad_model::mention::Mention;
@@ -17,7 +16,7 @@ const LARGEST: usize = 3;
 /// All budgets that have a limit.
 pub(super) fn all(broker: &Broker) -> Vec<BudgetView> {
     let mut all = of_clients(broker);
-    all.extend(of_messages(&broker.storage.state));
+    all.extend(of_messages(broker));
     all.retain(|budget| budget.limit > 0);
     all
 }
@@ -73,7 +72,8 @@ fn of_clients(broker: &Broker) -> Vec<BudgetView> {
     ]
 }
 
-fn of_messages(state: &State) -> Vec<BudgetView> {
+fn of_messages(broker: &Broker) -> Vec<BudgetView> {
+    let state = &broker.storage.state;
     let by_store = |amount: &dyn Fn(&Store) -> u64| -> Vec<(String, u64)> {
         let using = state.stores.awake().map(|store| (store, amount(store))).filter(|(_, used)| *used > 0);
         using.map(|(store, used)| (shorten(&store.name), used)).collect()
@@ -83,7 +83,7 @@ fn of_messages(state: &State) -> Vec<BudgetView> {
     let sum = |amount: &dyn Fn(&Store) -> u64| state.stores.awake().map(amount).sum::<u64>();
     vec![
         budget(
-            ("message_memory_bytes", state.bodies.resident(), settings.memory),
+            ("message_memory_bytes", broker.message_memory(), settings.memory),
             || by_store(&|store| store.bytes),
             "Add consumers, or raise [limits] memory",
         ),

@@ -88,7 +88,7 @@ impl Engine {
             events: self.state().stores.total().events,
             messages: self.state().bodies.len(),
             message_bytes: self.state().bodies.bytes(),
-            message_memory: self.state().bodies.resident(),
+            message_memory: self.broker.message_memory(),
             message_memory_limit: self.state().settings.memory,
             disk_full: self.state().disk_full,
             journal_wait_ms: 0,

@@ -51,6 +51,11 @@ pub(crate) struct Loading {
 }
 
 impl Loading {
+    /// Whether a task waits for a message.
+    pub(crate) fn is_awaited_by(&self, task: Task) -> bool {
+        self.lacking.contains_key(&task)
+    }
+
     /// Whether a message is being read from disk, or is about to be.
     pub(crate) fn is_active(&self) -> bool {
         !self.asked.is_empty() || !self.reading.is_empty()

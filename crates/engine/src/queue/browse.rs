@@ -72,7 +72,7 @@ impl Broker {
                 }
             }
             if let Some(id) = found
-                && !self.load_or_wait(store, id, Task::Browse(key))
+                && !self.load_for_browser(key, store, id)
             {
                 return false;
             }
@@ -102,6 +102,12 @@ impl Broker {
             }
         }
         true
+    }
+
+    /// Whether a browser can look at an event now, and has the memory to be sent it.
+    fn load_for_browser(&mut self, key: ConsumerKey, store: StoreKey, id: EventId) -> bool {
+        (!self.has_window(key) || self.reserve_event(key, store, id))
+            && self.load_or_wait(store, id, Task::Browse(key))
     }
 
     fn send_to_browser(&mut self, key: ConsumerKey, store: StoreKey, id: EventId) {

@@ -237,7 +237,11 @@ impl Broker {
             }
             return true;
         }
-        match self.storage.state.bodies.sight(entry.event().body) {
+        let body = entry.event().body;
+        if !self.reserve_delivery(choice.consumer, self.storage.state.bodies.size(body)) {
+            return true;
+        }
+        match self.storage.state.bodies.sight(body) {
             Sight::Here => {
                 self.read_on(key, id, Task::Dispatch(key));
                 match self.clients.consumers[choice.consumer].flow {

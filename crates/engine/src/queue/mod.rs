@@ -248,6 +248,9 @@ impl Broker {
     /// Tells one consumer that drains that nothing more can be sent now; its credit is used up.
     pub(crate) fn finish_drain(&mut self, consumer: ConsumerKey) {
         let state = &mut self.clients.consumers[consumer];
+        if state.awaits_memory {
+            return;
+        }
         if state.part.is_some() {
             return turns::note_stop(self, consumer);
         }

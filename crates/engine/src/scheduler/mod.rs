@@ -83,6 +83,8 @@ pub(crate) enum Task {
     Talk,
     /// Roll back transactions that nobody uses.
     EndIdle,
+    /// Begin a turn, at whose end a consumer may get the memory for a large message.
+    DeliveryMemory,
     /// Send the reports that are due.
     Report,
     /// Apply rules to dead letters.
@@ -139,6 +141,7 @@ impl Task {
             | Self::Link(_)
             | Self::Talk
             | Self::EndIdle
+            | Self::DeliveryMemory
             | Self::Report
             | Self::ApplyRules
             | Self::Sessions

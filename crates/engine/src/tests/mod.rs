@@ -20,6 +20,7 @@ mod configured;
 mod costs;
 mod dead_letters;
 mod definitions;
+mod delivery_memory;
 mod demand;
 mod detours;
 mod distant;

@@ -4,6 +4,7 @@
 use crate::broker::Broker;
 use crate::channel::reader::ReaderKey;
 use crate::client::deliver::DeliveredFrom;
+use crate::client::delivery_memory::LARGE;
 use crate::command::ConsumerKey;
 use crate::effect::{Effect, Step};
 use crate::queue::browse::ttl_left;
@@ -50,7 +51,7 @@ impl<'a> Passing<'a> {
             !entry.event().durable
                 && !entry.on_disk()
                 && is_alive
-                && message(entry).is_some_and(|it| it.group_id().is_none())
+                && message(entry).is_some_and(|it| it.group_id().is_none() && (it.len() as u64) < LARGE)
         };
         let may_pass = run.first().and_then(|entry| entry.event().extra.as_deref()).is_some_and(is_plain)
             && run.iter().all(is_fleeting);

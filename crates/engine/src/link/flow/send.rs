@@ -3,6 +3,7 @@
 use crate::access::Subject;
 use crate::broker::Broker;
 use crate::client::consumer::{Consumer, Source};
+use crate::client::delivery_memory::LARGE;
 use crate::effect::{Effect, Step, Transfer};
 use crate::link::flow::{Outflow, Outline};
 use crate::link::owner::{self, copies, holding, home};
@@ -84,8 +85,9 @@ pub(crate) fn give(
         if choice.turn.is_none() && id != choice.event && !shares_route(entry.event()) {
             break;
         }
-        let fits = |message: &&Message| bytes + message.len() as u64 <= passing;
-        let Some(message) = giver.message_of(entry).filter(fits) else { break };
+        // Only the chosen message has a ticket for its memory.
+        let fits = |size: u64| bytes + size <= passing && (size < LARGE || id == choice.event);
+        let Some(message) = giver.message_of(entry).filter(|it| fits(it.len() as u64)) else { break };
         let (transfer, added) = giver.transfer(entry, message, number);
         let consumer = &mut clients.consumers[choice.consumer];
         consumer.note_sent(id);
