@@ -84,6 +84,16 @@ def test_histograms_count_turns_and_syncs(broker):
     proves("MON-2")
 
 
+def test_the_busy_time_of_the_engine_thread_includes_its_turns(broker):
+    broker.queues("jobs")
+    sender, before = broker.connect().sender("jobs"), broker.metrics()
+    for number in range(200):
+        sender.send(number)
+    turns = broker.metrics()["postroad_engine_turn_seconds_sum"] - before["postroad_engine_turn_seconds_sum"]
+    busy = "postroad_engine_busy_seconds_total"
+    eventually(lambda: broker.metrics()[busy] - before[busy] > turns, True)
+
+
 def test_a_scrape_is_bounded_and_keeps_the_longest_queues(make_broker):
     broker = make_broker("".join(f'[[queue]]\nname = "q{number:04}"\n' for number in range(2_020)))
     broker.connect().sender("q2019").send("waits")

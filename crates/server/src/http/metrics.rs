@@ -300,7 +300,7 @@ impl Page {
             .among(details.interest.iter().filter(|it| visible.channel(&it.0)), |(channel, to)| {
                 (channel, to.waiting)
             });
-        let Timings { turn, sync, request, spans_dropped, threads } = &*info.statistics.timings;
+        let Timings { turn, sync, request, spans_dropped, threads, busy_micros } = &*info.statistics.timings;
         let mut page = Self { only_destinations: !visible.broker(), ..self };
         page.process(&Process {
             name: &info.name,
@@ -335,6 +335,13 @@ impl Page {
             "Time that the engine spent on one management or statistics request",
             request,
         );
+        let busy = std::time::Duration::from_micros(busy_micros.load(Ordering::Relaxed));
+        page.family(
+            "engine_busy_seconds",
+            "counter",
+            "Time that the engine's thread was busy, including socket I/O",
+        );
+        page.sample("engine_busy_seconds_total", &[], busy.as_secs_f64());
         page.gauge("threads", "Threads currently serving connections", Some(threads.load(Ordering::Relaxed)));
         page.family("spans_dropped", "counter", "Trace spans not delivered to the collector");
         page.sample("spans_dropped_total", &[], spans_dropped.load(Ordering::Relaxed));

@@ -23,6 +23,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
+use tokio::runtime::{Handle, RuntimeMetrics};
 
 /// Figures that the engine loop writes and `/metrics` reads.
 #[derive(Debug, Default)]
@@ -37,6 +38,8 @@ pub(crate) struct Timings {
     pub(crate) spans_dropped: AtomicU64,
     /// Threads that served connections at the last turn.
     pub(crate) threads: AtomicU64,
+    /// Microseconds in which the engine's thread was not waiting for events. It also serves sockets.
+    pub(crate) busy_micros: AtomicU64,
 }
 
 /// Batches on their way to the disk.
@@ -62,6 +65,8 @@ pub(crate) struct Observer {
     pub(crate) timings: Arc<Timings>,
     writing: Writing,
     tracer: Option<Box<Tracer>>,
+    /// The runtime of the engine's thread, from the first turn on.
+    runtime: Option<RuntimeMetrics>,
 }
 
 impl Observer {
@@ -74,7 +79,7 @@ impl Observer {
         let recorder = bytes.map(|bytes| Recorder::new(statistics.history.clone(), bytes, statistics.now()));
         let tracer =
             (exporter.is_some() || recorder.is_some()).then(|| Box::new(Tracer::new(exporter, recorder)));
-        Ok(Self { timings, writing: Writing::default(), tracer })
+        Ok(Self { timings, writing: Writing::default(), tracer, runtime: None })
     }
 
     /// The engine is about to take these inputs.
@@ -93,9 +98,14 @@ impl Observer {
     }
 
     /// A turn has ended, while so many threads serve connections.
-    pub(crate) fn turned(&self, began: Instant, threads: usize) {
+    pub(crate) fn turned(&mut self, began: Instant, threads: usize) {
         self.timings.turn.record(began.elapsed());
         self.timings.threads.store(threads as u64, Ordering::Relaxed);
+        let busy =
+            self.runtime.get_or_insert_with(|| Handle::current().metrics()).worker_total_busy_duration(0);
+        self.timings
+            .busy_micros
+            .store(u64::try_from(busy.as_micros()).unwrap_or(u64::MAX), Ordering::Relaxed);
     }
 
     /// These effects leave for a connection.
