@@ -95,6 +95,7 @@ impl Engine {
         self.storage().watch_indexes();
         let State { key_memory, stores, now, .. } = &mut self.broker.storage.state;
         key_memory.count(stores, *now);
+        key_memory.free_discarded();
         self.state().turn.begin_turn();
         let left_out = self.state().turn.take_left_out();
         if left_out > 0 {
@@ -109,7 +110,8 @@ impl Engine {
         if !self.storage().work.costly.is_empty() {
             self.run_costly_tasks(budget);
         }
-        self.storage().work.has_tasks()
+        self.broker.review_delivery_memory();
+        self.storage().work.has_tasks() || self.state().key_memory.has_work()
     }
 
     /// Runs tasks in their order. While costly work waits, those of clients may look at little: clients can have thousands of
@@ -388,8 +390,8 @@ impl Engine {
             Task::Release(store) => self.broker.release_producers(store),
             Task::Job(job) => self.broker.run_job(job),
             Task::BacklogCount(number) => self.broker.go_on_counting(number),
-            // `retry_requests` carries it out.
-            Task::Request(_) => false,
+            // `retry_requests` and `review_delivery_memory` carry these out.
+            Task::Request(_) | Task::DeliveryMemory => false,
             Task::PlanRoutes(queue) => {
                 plan::plan_routes(&mut self.broker, queue);
                 // Its statement about the queue's owners may be new.
