@@ -1,8 +1,10 @@
 """The commands of docs/tasks/kubernetes.md, with Helm against a real API server and controller manager."""
 
+import concurrent.futures
 import contextlib
 import json
 import re
+import threading
 
 import pytest
 
@@ -53,6 +55,30 @@ class Release:
         self.sent.append(f"message-{len(self.sent)}")
         self.must(f"kubectl exec hamburg-1 -- postroad send orders {self.sent[-1]}")
 
+    @contextlib.contextmanager
+    def traffic(self):
+        """Sends to the three pods in turn. Afterwards the queue must have each confirmed message once."""
+        ends, confirmed = threading.Event(), []
+
+        def send():
+            for number in range(2000):
+                if ends.wait(0.3):
+                    return
+                if self.postroad(f"send traffic m{number}", pod=number % 3).returncode == 0:
+                    confirmed.append(f"m{number}")
+
+        self.must("kubectl exec hamburg-1 -- postroad queue create traffic")
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            sender = pool.submit(send)
+            try:
+                yield
+            finally:
+                ends.set()
+            sender.result()
+        depth = json.loads(self.postroad("queue show traffic --json").stdout)["depth"]
+        received = self.postroad(f"receive traffic --count {depth}").stdout.split()
+        assert confirmed and [it for it in received if it in confirmed] == confirmed
+
     def pods(self):
         return {it["metadata"]["name"]: it for it in self.kubernetes.call("GET", f"{NAMESPACE}/pods")["items"]}
 
@@ -74,14 +100,16 @@ def test_a_cluster_through_its_life(release):
     release.must(*blocks("Install"))
     release.await_whole(3)
     release.refused(f"{UPGRADE} --set tls.caKey=ca.pem", "has no key 'ca.pem'")
+    release.refused(f"{UPGRADE} --set replicaCount=3", "replicaCount")
 
-    release.must(*blocks("Change the configuration"))
-    eventually(lambda: release.postroad("queue show invoices").returncode, 0, PATIENCE_S)
-    release.await_whole(3)
+    with release.traffic():
+        release.must(*blocks("Change the configuration"))
+        eventually(lambda: release.postroad("queue show invoices").returncode, 0, PATIENCE_S)
+        release.await_whole(3)
 
-    old = release.must("cat secrets/admin").strip()
-    release.must(*blocks("Rotate the password"))
-    release.await_whole(3)
+        old = release.must("cat secrets/admin").strip()
+        release.must(*blocks("Rotate the password"))
+        release.await_whole(3)
     assert "login" in release.postroad(f"queue list --password {old}").stdout
 
     lost = release.members()["hamburg-0"]["member"]
@@ -110,12 +138,8 @@ def test_a_cluster_through_its_life(release):
 
 def test_a_single_broker_grows_and_confirms_nothing_alone(release):
     (install,) = blocks("Install")
-    release.must(install.replace("replicas: 3", "replicas: 1").replace("kubectl exec", "# kubectl exec"))
-    address = "hamburg-0.hamburg.default.svc"
-    release.must(f"postroad certificate renew --host {address}")
-    release.must(re.search(r".*hamburg-tls --from.*", install)[0] + " --dry-run=client -o yaml | kubectl replace -f -")
-    login = f"--url https://{address} --ca /etc/postroad/tls/ca.crt --user admin --password-file /etc/postroad/secrets/admin"
-    eventually(lambda: release.postroad(f"send orders single {login}", pod=0).returncode, 0, PATIENCE_S)
+    release.must(install.replace("replicas: 3", "replicas: 1"))
+    release.must("kubectl exec hamburg-0 -- postroad send orders single")
 
     release.refused(f"{UPGRADE} --set replicas=3", "kubectl delete statefulset hamburg")
     release.kubernetes.pending = {"hamburg-1", "hamburg-2"}
@@ -125,3 +149,22 @@ def test_a_single_broker_grows_and_confirms_nothing_alone(release):
     release.kubernetes.pending = set()
     release.await_whole(3)
     assert release.postroad("receive orders --count 2").stdout.split() == ["single", *release.sent]
+
+
+def test_the_volume_procedures_under_an_assigned_user_id(release):
+    (install,), (functions,) = blocks("Install"), blocks("Run a command on a volume")
+    release.must(install.replace("replicas: 3", "replicas: 3\nuserId: assigned"))
+    assert not {"runAsUser", "runAsGroup", "fsGroup"} & release.pods()["hamburg-0"]["spec"]["securityContext"].keys()
+    release.await_whole(3)
+    release.must(functions + blocks("Back up")[0])
+    release.must("kubectl exec hamburg-1 -- postroad send orders after-the-backup")
+    for title in ("Restore", "Recover from the last member"):
+        release.must(functions + blocks(title)[0])
+        release.await_whole(3)
+
+    release.refused(f"{UPGRADE} --set storage.size=50Gi", "Enlarge the volumes")
+    before = {pod["metadata"]["uid"] for pod in release.pods().values()}
+    release.must(*blocks("Enlarge the volumes"))
+    assert release.must("kubectl get pvc -o jsonpath={..requests.storage}").split() == ["50Gi"] * 3 + ["100Gi"]
+    assert {pod["metadata"]["uid"] for pod in release.pods().values()} == before
+    assert release.postroad(f"receive orders --count {len(release.sent)}").stdout.split() == release.sent

@@ -26,7 +26,8 @@ from harness.waiting import eventually
 Object = dict[str, Any]
 
 NAMESPACE = "/api/v1/namespaces/default"
-USER = 65532
+# The id for a pod that names none, as OpenShift assigns it.
+ASSIGNED_USER = 1000680000
 MOST_PODS = 5
 RESTART_DELAY_S = 2
 CONTROLLERS = "statefulset,garbagecollector,pvc-protection,disruption"
@@ -40,21 +41,24 @@ class Pod:
     def __init__(self, cluster: "Kubernetes", manifest: Object) -> None:
         self.cluster, self.spec, self.name = cluster, manifest["spec"], manifest["metadata"]["name"]
         (self.container,) = self.spec["containers"]
-        self.address = cluster.address_of(int(self.name.rpartition("-")[2]))
+        self.is_task = self.spec["restartPolicy"] == "Never"
+        self.address = cluster.address_of(MOST_PODS if self.is_task else int(self.name.rpartition("-")[2]))
         self.root = cluster.folder / "pods" / self.name
         self.process: subprocess.Popen[bytes] | None = None
         self.started = 0.0
         self.is_ready: bool | None = None
         shutil.rmtree(self.root, ignore_errors=True)
         shutil.copytree(cluster.folder / "image", self.root, copy_function=os.link)
-        (self.root / "data").mkdir()
         self.write_hosts()
         self.mount("configMap")
 
     def write_hosts(self) -> None:
-        """Gives the pods the names that their headless Service would."""
-        stem, domain = self.name.rpartition("-")[0], f"{self.spec['subdomain']}.default.svc"
+        """Gives the pods the names that their Services would. A pod's own address stands in for its loopback."""
+        stem, domain = self.name.rpartition("-")[0], f"{self.spec.get('subdomain')}.default.svc"
         hosts = [f"{self.cluster.address_of(number)} {stem}-{number}.{domain}\n" for number in range(MOST_PODS)]
+        hosts += [f"{self.address} {name}\n" for alias in self.spec.get("hostAliases", []) for name in alias["hostnames"]]
+        if self.is_task:
+            hosts.append(f"{self.cluster.address_of(0)} {stem}\n")
         (self.root / "etc/hosts").write_text("".join(hosts))
 
     def volumes(self, kind: str) -> list[tuple[Object, Object]]:
@@ -89,20 +93,24 @@ class Pod:
         return found
 
     def start(self) -> None:
-        """Starts the container if its volume claim exists. The script `exec` runs a command in it."""
-        ((claim, mount),) = self.volumes("persistentVolumeClaim")
-        claims = self.cluster.call("GET", f"{NAMESPACE}/persistentvolumeclaims")["items"]
-        for metadata in (it["metadata"] for it in claims if it["metadata"]["name"] == claim["claimName"]):
-            volume = self.cluster.folder / "volumes" / metadata["uid"]
+        """Starts the container if its volume claims exist. The script `exec` runs a command in it."""
+        context = self.spec["securityContext"]
+        user = context.get("runAsUser", ASSIGNED_USER)
+        binds = []
+        for claim, mount in self.volumes("persistentVolumeClaim"):
+            path = f"{NAMESPACE}/persistentvolumeclaims/{claim['claimName']}"
+            bound = self.cluster.call("PATCH", f"{path}/status", {"status": {"phase": "Bound"}})
+            volume = self.cluster.folder / "volumes" / bound["metadata"]["uid"]
             volume.mkdir(parents=True, exist_ok=True)
-            os.chown(volume, USER, USER)
-            variables = [f"{name}={value}" for name, value in self.environment().items()]
-            enter = ["env", "-i", "PATH=/usr/bin", *variables, shutil.which("chroot") or "chroot", f"--userspec={USER}:{USER}"]
-            (self.root / "exec").write_text(f'exec {shlex.join([*enter, str(self.root)])} "$@"\n')
-            bind = shlex.join(["mount", "--bind", str(volume), f"{self.root}{mount['mountPath']}"])
-            command = ["sh", "-c", f'{bind} && . "$0"', str(self.root / "exec"), "postroad", *self.container["args"]]
-            self.process = self.cluster.spawn(self.name, ["unshare", "--mount", *command])
-            self.started = time.monotonic()
+            os.chown(volume, user, user)
+            binds.append(shlex.join(["mount", "--mkdir", "--bind", str(volume), f"{self.root}{mount['mountPath']}"]))
+        variables = [f"{name}={value}" for name, value in self.environment().items()]
+        identity = f"--userspec={user}:{context.get('runAsGroup', 0)}"
+        enter = ["env", "-i", "PATH=/usr/bin", *variables, shutil.which("chroot") or "chroot", identity]
+        (self.root / "exec").write_text(f'exec {shlex.join([*enter, str(self.root)])} "$@"\n')
+        command = ["sh", "-c", " && ".join([*binds, '. "$0"']), str(self.root / "exec"), "postroad", *self.container["args"]]
+        self.process = self.cluster.spawn(self.name, ["unshare", "--mount", *command])
+        self.started = time.monotonic()
 
     def probe(self) -> bool:
         """The result of the readiness probe."""
@@ -117,6 +125,10 @@ class Pod:
     def attend(self, may_start: bool) -> None:
         """Updates the Secrets, restarts the container, and reports a change of readiness."""
         self.mount("secret")
+        if self.is_task and self.process is not None:
+            phase = {None: "Running", 0: "Succeeded"}.get(self.process.poll(), "Failed")
+            self.cluster.call("PATCH", f"{NAMESPACE}/pods/{self.name}/status", {"status": {"phase": phase}})
+            return
         is_running = self.process is not None and self.process.poll() is None
         if may_start and not is_running and time.monotonic() > self.started + RESTART_DELAY_S:
             self.start()
@@ -178,7 +190,7 @@ class Kubernetes:
             "kube-apiserver", f"--etcd-servers={etcd}", "--bind-address=127.0.0.1", f"--secure-port={self.port}", "--cert-dir=certificates",
             "--advertise-address=127.0.0.1", "--endpoint-reconciler-type=none", "--service-cluster-ip-range=10.96.0.0/24",
             "--token-auth-file=tokens.csv", "--service-account-issuer=test", "--service-account-key-file=accounts.key",
-            "--service-account-signing-key-file=accounts.key", "--disable-admission-plugins=ServiceAccount",
+            "--service-account-signing-key-file=accounts.key", "--disable-admission-plugins=ServiceAccount,PersistentVolumeClaimResize",
         ])
         eventually(lambda: self.shell("kubectl get namespace default").returncode, 0, 180)
         self.spawn("controllers", [

@@ -38,6 +38,8 @@ tls:
   # Keys of that Secret with the authorities of neighbours and of clients, such as `ca.crt`.
   caKey: ""
   clientCaKey: ""
+  # A name in the certificate, for the PodMonitor and for commands in a single broker's pod. The default is the name of the release.
+  serverName: ""
 
 # Besides HTTP: amqp, mqtt, stomp, openwire. Each has its usual port.
 protocols: [amqp]
@@ -75,6 +77,22 @@ storage:
 resources:
   requests: { cpu: 500m, memory: 1Gi }
   # With `limits: { memory: 1Gi }` the broker's limits for memory follow that one.
+
+# The user and group id of the pods: a number, "assigned" to leave them to the platform, or "auto": assigned on OpenShift, else 65532.
+userId: auto
+
+# For the Prometheus Operator.
+podMonitor:
+  enabled: false
+  # A Secret with `username` and `password` of a user who may view the broker.
+  secret: ""
+  labels: {}
+
+# For `helm template` only: a pod that runs one command, such as `backup`, `restore` or `recover`.
+task:
+  args: []
+  # Volume claims by their directory, as in `data: data-hamburg-0`.
+  claims: {}
 
 podAnnotations: {}
 nodeSelector: {}

@@ -5,6 +5,8 @@ kind: StatefulSet
 metadata:
   name: {{ .Release.Name }}
   labels: {{- include "postroad.labels" . | nindent 4 }}
+  # As written in the values. Kubernetes may spell the size differently.
+  annotations: { postroad/storage-size: {{ .Values.storage.size | quote }} }
 spec:
   replicas: {{ .Values.replicas }}
   # In order, a pod that never gets ready would not be replaced by a rollback, and the members of a cluster would wait for each other.
@@ -42,32 +44,16 @@ spec:
           {{- fail "cluster.antiAffinity must be required or preferred" }}
           {{- end }}
       {{- end }}
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 65532
-        runAsGroup: 65532
-        fsGroup: 65532
-        fsGroupChangePolicy: OnRootMismatch
-        seccompProfile: { type: RuntimeDefault }
+      {{- if not $clustered }}
+      # Commands in the pod reach the broker under the name in its certificate, also while it is not ready.
+      hostAliases: [{ ip: 127.0.0.1, hostnames: [{{ include "postroad.host" . | quote }}] }]
+      {{- end }}
+      securityContext: {{- include "postroad.podSecurity" . | nindent 8 }}
       containers:
         - name: postroad
           image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
           args: [serve, --config, /etc/postroad/postroad.toml, --log-json]
-          {{- $env := .Values.env }}
-          {{- if $clustered }}
-          {{- $own := list
-            (dict "name" "POD_NAME" "valueFrom" (dict "fieldRef" (dict "fieldPath" "metadata.name")))
-            (dict "name" "POSTROAD_ADVERTISE" "value" (printf "$(POD_NAME).%s:8161" (include "postroad.domain" .)))
-            (dict "name" "POSTROAD_USER" "value" "admin")
-            (dict "name" "POSTROAD_PASSWORD" "valueFrom" (dict "secretKeyRef" (dict "name" .Values.passwordSecret "key" "admin"))) }}
-          {{- /* For commands that are run with `kubectl exec`. */}}
-          {{- $own = append $own (dict "name" "POSTROAD_URL" "value" (printf "%s://$(POSTROAD_ADVERTISE)" (lower $scheme))) }}
-          {{- if .Values.tls.enabled }}
-          {{- $own = append $own (dict "name" "POSTROAD_CA" "value" (printf "/etc/postroad/tls/%s" .Values.tls.caKey)) }}
-          {{- end }}
-          {{- $env = concat $own $env }}
-          {{- end }}
-          env: {{ toJson $env }}
+          env: {{ include "postroad.env" . }}
           envFrom: {{ toJson .Values.envFrom }}
           ports:
             {{- range $protocol, $port := include "postroad.ports" . | fromYaml }}
@@ -92,20 +78,8 @@ spec:
             capabilities: { drop: [ALL] }
           volumeMounts:
             - { name: data, mountPath: /data }
-            - { name: config, mountPath: /etc/postroad/postroad.toml, subPath: postroad.toml }
-            - { name: secrets, mountPath: /etc/postroad/secrets }
-            {{- if .Values.tls.enabled }}
-            - { name: tls, mountPath: /etc/postroad/tls }
-            {{- end }}
-      volumes:
-        - name: config
-          configMap: { name: {{ .Release.Name }} }
-        - name: secrets
-          secret: { secretName: {{ required "set passwordSecret: a Secret with the key 'admin'" .Values.passwordSecret }} }
-        {{- if .Values.tls.enabled }}
-        - name: tls
-          secret: { secretName: {{ required "set tls.secret: a Secret with tls.crt and tls.key" .Values.tls.secret }} }
-        {{- end }}
+            {{- include "postroad.mounts" . | nindent 12 }}
+      volumes: {{- include "postroad.volumes" . | nindent 8 }}
   volumeClaimTemplates:
     - metadata: { name: data }
       spec:

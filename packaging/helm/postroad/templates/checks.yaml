@@ -26,6 +26,10 @@
 {{- end }}
 
 {{- with lookup "apps/v1" "StatefulSet" $namespace $name }}
+{{- $size := dig "metadata" "annotations" "postroad/storage-size" (first .spec.volumeClaimTemplates).spec.resources.requests.storage . }}
+{{- if ne $size (toString $.Values.storage.size) }}
+{{- fail (printf "storage.size of a StatefulSet can't change from %s: see 'Enlarge the volumes' in the manual" $size) }}
+{{- end }}
 {{- if and $clustered (eq .spec.serviceName $name) }}
 {{- fail (printf "to grow a single broker into a cluster, run 'kubectl delete statefulset %s' first. The volume stays" $name) }}
 {{- end }}
