@@ -7,12 +7,14 @@ import jakarta.transaction.TransactionManager;
 import org.apache.activemq.ActiveMQXAConnectionFactory;
 import org.apache.qpid.jms.JmsConnectionFactory;
 import org.apache.qpid.jms.JmsQueue;
+import org.apache.qpid.jms.policy.JmsDefaultPrefetchPolicy;
 import org.messaginghub.pooled.jms.JmsPoolXAConnectionFactory;
 import org.springframework.beans.factory.annotation.Value;
 import org.springframework.boot.SpringApplication;
 import org.springframework.boot.SpringBootConfiguration;
 import org.springframework.boot.autoconfigure.EnableAutoConfiguration;
 import org.springframework.context.annotation.Bean;
+import org.springframework.jms.connection.CachingConnectionFactory;
 import org.springframework.jms.core.JmsTemplate;
 import org.springframework.transaction.jta.JtaTransactionManager;
 import org.springframework.transaction.support.TransactionTemplate;
@@ -23,7 +25,14 @@ import org.springframework.transaction.support.TransactionTemplate;
 public class Shop {
     @Bean
     ConnectionFactory connectionFactory(@Value("${shop.url}") String url) {
-        return new JmsConnectionFactory(url);
+        var qpid = new JmsConnectionFactory(url);
+        var prefetch = new JmsDefaultPrefetchPolicy();
+        prefetch.setQueuePrefetch(0);
+        qpid.setPrefetchPolicy(prefetch);
+        var cached = new CachingConnectionFactory(qpid);
+        cached.setSessionCacheSize(10);
+        cached.setCacheConsumers(false);
+        return cached;
     }
 
     @Bean
