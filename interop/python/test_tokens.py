@@ -171,3 +171,40 @@ def test_a_narrow_token_does_not_use_the_virtual_topic_of_a_wide_one(site, issue
     assert status(site, issuer.token("read"), "queues", "orders", "browse") == 403
     colleague = site.connect(user="x", password=issuer.token("read", sub="colleague"))
     assert colleague.receiver("orders", credit=1).receive().body == "salaries"
+
+
+@pytest.mark.parametrize("alg", ["RS256", "ES512"])
+def test_tokens_of_cognito_and_dex_need_their_setting_and_the_audience(make_broker, site, issuer, alg):
+    settings = ['audience_claim = "client_id"', "accept_id_tokens = true"]
+    brokers = [site, *(make_broker(ROOT + issuer.table + it) for it in settings)]
+    for claims, expected in [
+        ({"without": "aud", "client_id": "postroad", "token_use": "access"}, [401, 200, 401]),
+        ({"at_hash": "x"}, [401, 401, 200]),
+        ({"without": "aud", "client_id": "other"}, [401] * 3),
+        ({"without": "aud"}, [401] * 3),
+        ({"aud": "other", "client_id": "postroad"}, [401] * 3),
+        ({"aud": "console", "at_hash": "x"}, [401] * 3),
+        ({"events": {}}, [401] * 3),
+    ]:
+        assert [status(it, issuer.token("ops", alg=alg, **claims)) for it in brokers] == expected, claims
+
+
+def test_keys_are_fetched_with_a_token_and_outlast_an_empty_set(make_broker, issuer, tmp_path):
+    issuer.bearers.update({"openid-configuration": "pod", "keys": "pod"})
+    broker = make_broker(f'{ROOT}{issuer.table}discovery_token_file = "{tmp_path}/token"\nrefresh_keys = "1ms"')
+    assert status(broker, issuer.token("ops")) == 503
+    (tmp_path / "token").write_text("pod\n")
+    assert status(broker, issuer.token("ops")) == 200
+    issuer.pages["keys"] = {"keys": []}
+    assert status(broker, issuer.token("ops")) == 200
+
+
+@pytest.mark.parametrize(("audience", "is_admitted"), [("postroad", True), ("other", False)])
+def test_userinfo_may_refuse_only_a_token_for_the_broker(site, issuer, audience, is_admitted):
+    site.api.must("PUT", "authorities", "own", body={"who": "user:oauth:app", "allow": ["view"]})
+    home, browser = site.api.root, urllib.request.build_opener(urllib.request.HTTPCookieProcessor())
+    page = json.load(browser.open(urllib.request.Request(f"{home}/api/v1/session/openid", b"", {"Origin": home})))["url"]
+    asked = dict(urllib.parse.parse_qsl(page.split("?")[1]))
+    issuer.pages["token"] = {"id_token": issuer.token(aud="console", nonce=asked["nonce"]), "access_token": issuer.token(aud=audience)}
+    issuer.bearers["userinfo"] = "another token"
+    assert (browser.open(f"{asked['redirect_uri']}?code=1&state={asked['state']}").url == f"{home}/") == is_admitted

@@ -89,6 +89,12 @@ pub struct OauthSettings {
     pub issuer: String,
     /// The audience that an access token must name.
     pub audience: String,
+    /// The claim of an access token that has the audience.
+    pub audience_claim: String,
+    /// Whether tokens with the marks of an ID token are accepted too.
+    pub accept_id_tokens: bool,
+    /// The absolute path of a bearer token for the discovery document and the keys.
+    pub discovery_token_file: Option<String>,
     /// The claim with the user's name.
     pub user_claim: String,
     /// The claim with the user's groups.
@@ -112,6 +118,9 @@ impl Default for OauthSettings {
         Self {
             issuer: String::new(),
             audience: String::new(),
+            audience_claim: "aud".to_owned(),
+            accept_id_tokens: false,
+            discovery_token_file: None,
             user_claim: "sub".to_owned(),
             groups_claim: "groups".to_owned(),
             admin_groups: Vec::new(),

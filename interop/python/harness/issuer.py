@@ -31,11 +31,17 @@ class Issuer:
         ]
         self.pages = pages = {"keys": {"keys": keys}}
         self.tunnels = tunnels = []
+        # The token that a page requires.
+        self.bearers = bearers = {}
 
         class Handler(http.server.BaseHTTPRequestHandler):
             def do_GET(self):
                 self.rfile.read(int(self.headers.get("Content-Length", 0)))
-                body = json.dumps(pages[self.path.rsplit("/", 1)[1]]).encode()
+                page = self.path.rsplit("/", 1)[1]
+                if page in bearers and self.headers["Authorization"] != f"Bearer {bearers[page]}":
+                    self.send_error(401)
+                    return
+                body = json.dumps(pages[page]).encode()
                 self.wfile.write(b"HTTP/1.0 200 OK\r\nContent-Length: %d\r\n\r\n%s" % (len(body), body))
 
             def do_POST(self):
@@ -57,9 +63,10 @@ class Issuer:
         self.pages["openid-configuration"] = {"issuer": self.url, "jwks_uri": f"{self.url}/keys", **endpoints}
         self.table = f'[oauth]\nissuer = "{self.url}"\naudience = "postroad"\nadmin_groups = ["ops"]\nclient_id = "console"\n'
 
-    def token(self, *groups, alg="RS256", **claims):
+    def token(self, *groups, alg="RS256", without=None, **claims):
         now = int(time.time())
         claims = {"iss": self.url, "aud": "postroad", "sub": "app", "iat": now, "exp": now + 600, **claims}
+        claims.pop(without, None)
         claims |= {"groups": groups} if groups else {}
         text = ".".join(_b64(json.dumps(part).encode()) for part in ({"alg": alg, "kid": alg}, claims))
         signature = _openssl("dgst", f"-sha{alg[2:]}", "-sign", self.rsa if alg == "RS256" else self.ec, data=text.encode())

@@ -86,6 +86,19 @@ pub(super) fn oauth(mut table: Table<'_>) -> Provider<OauthSettings> {
         settings.issuer = issuer.value;
     }
     set(&mut settings.audience, text(&mut table, "audience"));
+    set(&mut settings.audience_claim, text(&mut table, "audience_claim"));
+    set(&mut settings.accept_id_tokens, table.boolean("accept_id_tokens"));
+    if let Some(file) = table.text("discovery_token_file") {
+        if !file.value.starts_with('/') {
+            table.bad_value(
+                "discovery_token_file",
+                file.span,
+                "is a relative path",
+                "specify an absolute path",
+            );
+        }
+        settings.discovery_token_file = Some(file.value);
+    }
     set(&mut settings.user_claim, text(&mut table, "user_claim"));
     set(&mut settings.groups_claim, text(&mut table, "groups_claim"));
     settings.admin_groups = texts(&mut table, "admin_groups");

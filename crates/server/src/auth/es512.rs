@@ -20,7 +20,7 @@ pub(super) fn header(token: &str) -> Option<Header> {
     serde_json::from_value(header).ok()
 }
 
-/// Verifies the signature, the issuer, the audience and the times, and returns the claims.
+/// Verifies the signature, the issuer and the times, and returns the claims.
 pub(super) fn decode(token: &str, key: &DecodingKey, validation: &Validation) -> Result<Value> {
     let (signed, signature) = token.rsplit_once('.').ok_or(ErrorKind::InvalidToken)?;
     let signature = URL_SAFE_NO_PAD.decode(signature).map_err(|_| ErrorKind::InvalidToken)?;
@@ -30,11 +30,8 @@ pub(super) fn decode(token: &str, key: &DecodingKey, validation: &Validation) ->
     let now = Duration::from_millis(since_1970()).as_secs_f64();
     let leeway = Duration::from_secs(validation.leeway).as_secs_f64();
     let expires = claims["exp"].as_f64().ok_or_else(|| ErrorKind::MissingRequiredClaim("exp".to_owned()))?;
-    let audiences = claims["aud"].as_array().map_or(std::slice::from_ref(&claims["aud"]), Vec::as_slice);
     let error = if !validation.iss.iter().flatten().any(|issuer| claims["iss"] == *issuer) {
         ErrorKind::InvalidIssuer
-    } else if !validation.aud.iter().flatten().any(|wanted| audiences.iter().any(|named| named == wanted)) {
-        ErrorKind::InvalidAudience
     } else if expires < now - leeway {
         ErrorKind::ExpiredSignature
     } else if claims

@@ -7,14 +7,14 @@ use super::login::since_1970;
 use jsonwebtoken::errors::ErrorKind;
 use jsonwebtoken::jwk::{Jwk, PublicKeyUse};
 use jsonwebtoken::{AlgorithmFamily, DecodingKey, Header, Validation};
-use postroad_config::OauthSettings;
+use postroad_config::{OauthSettings, Password};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
-use ureq::http::Response;
+use ureq::http::{Response, StatusCode};
 use ureq::{Agent, Body};
 
 /// The names of the issuer's users begin so at this broker.
@@ -25,6 +25,7 @@ const BETWEEN_FETCHES: Duration = Duration::from_secs(1);
 const KEYS_LAST: Duration = Duration::from_secs(24 * 3_600);
 /// Bytes of an answer of the issuer at most.
 const LONGEST_ANSWER: u64 = 1 << 20;
+const MISSING_CLAIM: &str = "the token lacks one of the claims iss, aud and exp";
 
 /// The issuer of `[oauth]`.
 #[derive(Debug)]
@@ -80,10 +81,12 @@ impl Issuer {
 
     /// The user of an access token.
     pub(super) async fn log_in(&self, token: &str) -> Result<Account, Denied> {
-        let claims = self.verify(token, &self.loaded.settings.audience).await?;
+        let claims = self.verify_access_token(token).await?;
         // No claim marks every ID token, so `audience` should not be the id of a client.
-        let is_other_kind = ["at_hash", "c_hash", "events"].iter().any(|name| claims.get(name).is_some());
-        if is_other_kind || claims["typ"] == "ID" || claims["token_use"] == "id" {
+        let is_id_token = ["at_hash", "c_hash"].iter().any(|name| claims.get(name).is_some())
+            || claims["typ"] == "ID"
+            || claims["token_use"] == "id";
+        if claims.get("events").is_some() || (is_id_token && !self.loaded.settings.accept_id_tokens) {
             return Err(Denied::Refused("the token is not an access token"));
         }
         let until = time_of(&claims["exp"]);
@@ -122,8 +125,19 @@ impl Issuer {
         Ok(Account { issued: time_of(&claims["iat"]), ..account })
     }
 
+    /// The claims of a valid token for this broker.
+    pub(super) async fn verify_access_token(&self, token: &str) -> Result<Value, Denied> {
+        let settings = &self.loaded.settings;
+        self.verify(token, &settings.audience_claim, &settings.audience).await
+    }
+
     /// The claims of a token that the issuer has signed for this audience, and that is valid now.
-    pub(super) async fn verify(&self, token: &str, audience: &str) -> Result<Value, Denied> {
+    pub(super) async fn verify(
+        &self,
+        token: &str,
+        audience_claim: &str,
+        audience: &str,
+    ) -> Result<Value, Denied> {
         let came = Instant::now();
         let header = jsonwebtoken::decode_header(token).ok().or_else(|| es512::header(token));
         let header =
@@ -137,15 +151,18 @@ impl Issuer {
             issuers.extend(&published.endpoints.access_token_issuer);
         }
         validation.set_issuer(&issuers);
-        validation.set_audience(&[audience]);
-        validation.set_required_spec_claims(&["exp", "iss", "aud"]);
+        validation.validate_aud = false;
+        validation.set_required_spec_claims(&["exp", "iss"]);
         validation.validate_nbf = true;
-        if let Some(decided) = published.verify(token, &header, &validation) {
-            return decided;
-        }
-        // The issuer may have a new key.
-        let decided = self.fetch(came).await?.verify(token, &header, &validation);
-        decided.unwrap_or(Err(Denied::Refused("no key of the issuer matches the token's signature")))
+        let decided = match published.verify(token, &header, &validation) {
+            // The issuer may have a new key.
+            None => self.fetch(came).await?.verify(token, &header, &validation),
+            decided => decided,
+        };
+        let claims =
+            decided.ok_or(Denied::Refused("no key of the issuer matches the token's signature"))??;
+        check_audience(&claims, audience_claim, audience)?;
+        Ok(claims)
     }
 
     /// The endpoints and keys. When they are due, one login fetches them again, and the others go on with the old ones.
@@ -192,21 +209,35 @@ impl Issuer {
     async fn read_published(&self) -> Result<Published, Denied> {
         let issuer = &self.loaded.settings.issuer;
         let url = format!("{}/.well-known/openid-configuration", issuer.trim_end_matches('/'));
-        let endpoints: Discovery = self.call(&url, |agent, url| agent.get(url).call()).await?;
+        let endpoints: Discovery = self.discover(&url).await?;
         if endpoints.issuer != *issuer {
             return Err(Denied::Unavailable(format!("{url} reports another issuer: '{}'", endpoints.issuer)));
         }
-        let set: Value = self.call(&endpoints.jwks_uri, |agent, url| agent.get(url).call()).await?;
-        let keys = set["keys"]
-            .as_array()
-            .ok_or_else(|| Denied::Unavailable(format!("{} contains no keys", endpoints.jwks_uri)))?;
+        let set: Value = self.discover(&endpoints.jwks_uri).await?;
         // Keys of unknown kinds are passed over (RFC 7517, section 5).
-        let keys = keys.iter().filter_map(|key| Jwk::deserialize(key).ok());
+        let keys = set["keys"].as_array().into_iter().flatten().filter_map(|key| Jwk::deserialize(key).ok());
         let keys =
             keys.filter(|key| matches!(key.common.public_key_use, None | Some(PublicKeyUse::Signature)));
         let keys =
             keys.filter_map(|key| Some((key.common.key_id.clone(), DecodingKey::from_jwk(&key).ok()?)));
-        Ok(Published { keys: keys.collect(), endpoints, at: Instant::now() })
+        let keys: Vec<_> = keys.collect();
+        if keys.is_empty() {
+            return Err(Denied::Unavailable(format!("{} contains no keys", endpoints.jwks_uri)));
+        }
+        Ok(Published { keys, endpoints, at: Instant::now() })
+    }
+
+    /// Fetches the discovery document or the keys. Kubernetes rotates the token in its file.
+    async fn discover<T: DeserializeOwned>(&self, url: &str) -> Result<T, Denied> {
+        let file = self.loaded.settings.discovery_token_file.clone();
+        let send = move |agent: &Agent, url: &str| {
+            let Some(file) = &file else { return agent.get(url).call() };
+            let token = Password::File(file.into())
+                .read()
+                .map_err(|error| std::io::Error::other(format!("discovery_token_file: {error}")))?;
+            agent.get(url).header("authorization", format!("Bearer {token}")).call()
+        };
+        self.call(url, send).await?.json()
     }
 
     /// Refuses an endpoint without TLS, unless the issuer itself is on this machine and has none.
@@ -218,28 +249,45 @@ impl Issuer {
         Err(Denied::Unavailable(format!("the issuer's endpoint does not use HTTPS: '{url}'")))
     }
 
-    /// Makes a request on a thread that may wait, and reads the answer as JSON.
-    pub(super) async fn call<T: DeserializeOwned + Send + 'static>(
+    /// Makes a request on a thread that may wait.
+    pub(super) async fn call(
         &self,
         url: &str,
         send: impl Fn(&Agent, &str) -> Result<Response<Body>, ureq::Error> + Send + 'static,
-    ) -> Result<T, Denied> {
+    ) -> Result<Reply, Denied> {
         self.check_endpoint(url)?;
         let (client, address) = (Arc::clone(&self.client), url.to_owned());
         let call = move || {
             let mut answer = client.call(&address, send)?;
             let body = answer.body_mut().with_config().limit(LONGEST_ANSWER).read_to_vec();
             let body = body.map_err(|error| error.to_string())?;
-            if !answer.status().is_success() {
-                let refusal: Value = serde_json::from_slice(&body).unwrap_or_default();
-                return Err(format!("{} {}", answer.status(), refusal["error"].as_str().unwrap_or_default()));
-            }
-            // The parser's own words may quote a token.
-            serde_json::from_slice(&body)
-                .map_err(|_| "the response is not in the expected JSON format".to_owned())
+            Ok(Reply { url: address, status: answer.status(), body })
         };
         let answer = tokio::task::spawn_blocking(call).await.unwrap_or_else(|ended| Err(ended.to_string()));
         answer.map_err(|reason| Denied::Unavailable(format!("{url}: {reason}")))
+    }
+}
+
+/// A response of the issuer.
+pub(super) struct Reply {
+    url: String,
+    pub(super) status: StatusCode,
+    body: Vec<u8>,
+}
+
+impl Reply {
+    /// The body of a successful response.
+    pub(super) fn json<T: DeserializeOwned>(&self) -> Result<T, Denied> {
+        let Self { url, status, body } = self;
+        if !status.is_success() {
+            let refusal: Value = serde_json::from_slice(body).unwrap_or_default();
+            let error = refusal["error"].as_str().unwrap_or_default();
+            return Err(Denied::Unavailable(format!("{url}: {status} {error}")));
+        }
+        // The parser's own words may quote a token.
+        serde_json::from_slice(body).map_err(|_| {
+            Denied::Unavailable(format!("{url}: the response is not in the expected JSON format"))
+        })
     }
 }
 
@@ -263,11 +311,23 @@ impl Published {
                 ErrorKind::ExpiredSignature => "the token has expired",
                 ErrorKind::ImmatureSignature => "the token is not valid yet",
                 ErrorKind::InvalidIssuer => "the token is from another issuer",
-                ErrorKind::InvalidAudience => "the token is for another audience",
-                ErrorKind::MissingRequiredClaim(_) => "the token lacks one of the claims iss, aud and exp",
+                ErrorKind::MissingRequiredClaim(_) => MISSING_CLAIM,
                 _ => "the token is malformed",
             })))
         })
+    }
+}
+
+/// `aud` binds whenever it is present (RFC 7519, section 4.1.3), even if another claim is configured.
+fn check_audience(claims: &Value, audience_claim: &str, audience: &str) -> Result<(), Denied> {
+    let has_audience = |claim: &Value| match claim {
+        Value::Array(all) => all.iter().any(|it| it == audience),
+        one => one == audience,
+    };
+    match claim(claims, audience_claim) {
+        None if audience_claim == "aud" => Err(Denied::Refused(MISSING_CLAIM)),
+        Some(named) if has_audience(named) && claims.get("aud").is_none_or(has_audience) => Ok(()),
+        _ => Err(Denied::Refused("the token is for another audience")),
     }
 }
 

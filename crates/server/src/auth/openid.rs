@@ -119,8 +119,8 @@ impl Issuer {
                 .fold(agent.post(url), |post, login| post.header("authorization", login))
                 .send_form(form.clone())
         });
-        let Tokens { id_token, access_token } = exchange.await?;
-        let mut claims = self.verify(&id_token, client).await?;
+        let Tokens { id_token, access_token } = exchange.await?.json()?;
+        let mut claims = self.verify(&id_token, "aud", client).await?;
         if claims["nonce"] != attempt.derived("nonce")
             || claims.get("azp").is_some_and(|party| party != client)
         {
@@ -129,13 +129,15 @@ impl Issuer {
         let is_complete = |claims: &Value| {
             [&settings.user_claim, &settings.groups_claim].iter().all(|name| claim(claims, name).is_some())
         };
+        let mut is_for_broker = false;
         // Some issuers put groups into access tokens only. One that is not for this broker says nothing.
         if !is_complete(&claims)
             && is_token(&access_token)
-            && let Ok(more) = self.verify(&access_token, &settings.audience).await
+            && let Ok(more) = self.verify_access_token(&access_token).await
         {
             // Both tokens came in one response. Their `sub` differs at Okta and Entra ID.
             complete(&mut claims, &more);
+            is_for_broker = true;
         }
         // Others tell a user's claims only there (OpenID Connect Core 1.0, section 5.4).
         if let Some(endpoint) =
@@ -144,7 +146,12 @@ impl Issuer {
             let bearer = format!("Bearer {access_token}");
             let more =
                 self.call(endpoint, move |agent, url| agent.get(url).header("authorization", &bearer).call());
-            let more: Value = more.await?;
+            let reply = more.await?;
+            // Entra ID refuses a token for another API there. That token has all the claims that a REST login would have.
+            if is_for_broker && reply.status == ureq::http::StatusCode::UNAUTHORIZED {
+                return self.account(&claims);
+            }
+            let more: Value = reply.json()?;
             if more["sub"] != claims["sub"] {
                 return Err(Denied::Refused(
                     "the issuer's user info does not match the subject of the ID token",
