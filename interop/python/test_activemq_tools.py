@@ -304,3 +304,26 @@ def test_stomp_clients_ask_for_statistics_and_manage_the_scheduler(site, tools):
     assert {it["Name"] for it in tools.read(queue("*"), "Name").values()} - {"ActiveMQ.DLQ"} == {"q"}
     assert "BROWSE" in program.refusal("SEND", destination=scheduler, AMQ_SCHEDULER_ACTION="other")
     proves("AMT-5", "AMT-6")
+
+
+def test_list_describes_what_can_be_read_and_executed(site, tools):
+    site.connect().receiver("orders")
+    site.connect("app").receiver("topic://news", name="all", durable=True).detach()
+    ((domain, beans),) = tools.get("list")["value"].items()
+    assert {f"{domain}:{keys}" for keys in beans} == set(tools.value(type="search", mbean="*:*"))
+    for keys, bean in beans.items():
+        assert tools.value(type="list", path=f"{domain}/{keys.replace('/', '!/')}") == bean
+        assert bean["attr"].keys() == tools.read(f"{domain}:{keys}").keys()
+    for keys, bean in beans.items():
+        for name, overloads in bean["op"].items():
+            for it in overloads if isinstance(overloads, list) else [overloads]:
+                reply = tools.post({"type": "exec", "mbean": f"{domain}:{keys}", "operation": name, "arguments": ["x"] * len(it["args"])})
+                assert "No operation" not in reply.get("error", ""), reply
+    assert tools.get(f"list/{queue('orders').replace(':', '/')}/attr/QueueSize/type")["value"] == "long"
+    assert tools.get(f"list/{queue('absent').replace(':', '/')}")["status"] == 404
+
+
+def test_list_omits_what_the_user_may_not_view(make_broker):
+    broker = make_broker(TEAMS + '[[queue]]\nname = "pay.in"\n[[queue]]\nname = "hr.in"\n', broker=SETTINGS)
+    listed = json.dumps(Tools(broker.http_port, ("watcher", "p")).value(type="list"))
+    assert "pay.in" in listed and "hr.in" not in listed

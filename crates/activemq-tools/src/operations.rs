@@ -13,6 +13,49 @@ use postroad_model::name::shorten;
 use postroad_model::refusal::{Code, Refusal};
 use serde_json::{Value, json};
 
+/// An operation with its Java types.
+pub(crate) struct Signature {
+    pub(crate) name: &'static str,
+    pub(crate) arguments: &'static [&'static str],
+    pub(crate) returns: &'static str,
+}
+
+/// The operations that [`execute`] has for a class. Overloads are adjacent.
+pub(crate) fn signatures(class: Class) -> Vec<Signature> {
+    const STRING: &str = "java.lang.String";
+    const MAP: &str = "java.util.Map";
+    const MESSAGES: &str = "[Ljavax.management.openmbean.CompositeData;";
+    let of = |name, arguments: &'static [&'static str], returns| Signature { name, arguments, returns };
+    let mut all = match class {
+        Class::Broker => ["addQueue", "addTopic", "removeQueue", "removeTopic"]
+            .map(|name| of(name, &[STRING], "void"))
+            .into(),
+        Class::Health => vec![of("healthStatus", &[], STRING), of("healthList", &[], "java.util.List")],
+        Class::Subscription(StoreKind::Queue) => Vec::new(),
+        Class::Subscription(_) => vec![of("destroy", &[], "void")],
+        Class::Destination(_) => vec![
+            of("sendTextMessage", &[STRING], STRING),
+            of("sendTextMessage", &[MAP, STRING], STRING),
+            of("sendTextMessage", &[STRING, STRING, STRING], STRING),
+            of("sendTextMessage", &[MAP, STRING, STRING, STRING], STRING),
+        ],
+    };
+    if class == Class::Destination(StoreKind::Queue) {
+        all.extend([
+            of("browse", &[], MESSAGES),
+            of("browse", &[STRING], MESSAGES),
+            of("purge", &[], "void"),
+            of("removeMessage", &[STRING], "boolean"),
+            of("removeMatchingMessages", &[STRING], "int"),
+            of("retryMessage", &[STRING], "boolean"),
+            of("retryMessages", &[], "int"),
+            of("moveMessageTo", &[STRING, STRING], "boolean"),
+            of("moveMatchingMessagesTo", &[STRING, STRING], "int"),
+        ]);
+    }
+    all
+}
+
 /// Whether an operation of this name changes nothing.
 pub(crate) fn only_reads(operation: &str) -> bool {
     matches!(name_of(operation), "browse" | "healthList" | "healthStatus")

@@ -1,5 +1,6 @@
-//! Jolokia's protocol: `read`, `search`, `exec` and `version`, alone or in bulk (AMT-2, AMT-3).
+//! Jolokia's protocol: `read`, `search`, `list`, `exec` and `version`, alone or in bulk (AMT-2, AMT-3).
 
+mod list;
 mod request;
 
 pub use request::Requests;
@@ -128,6 +129,7 @@ impl<B: Backend> Session<'_, B> {
                     json!({ "product": "postroad", "vendor": "Postroad", "version": self.view.version });
                 json!({ "agent": "2.4.0", "protocol": "8.1", "config": { "agentContext": "/api/jolokia" }, "info": info })
             }
+            Action::List => return self.list(path, *options).await,
             Action::Search(name) => {
                 let Found { broker, beans, .. } = self.find(name).await?;
                 beans.values().map(|bean| options.show(bean.name(&broker))).collect()

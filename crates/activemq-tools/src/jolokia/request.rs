@@ -30,9 +30,15 @@ pub(super) struct Request {
 #[derive(Clone, Debug)]
 pub(super) enum Action {
     Version,
+    /// The path of the request selects the MBeans.
+    List,
     Search(ObjectName),
     Read(ObjectName, Attributes),
-    Exec { bean: ObjectName, operation: String, arguments: Vec<Value> },
+    Exec {
+        bean: ObjectName,
+        operation: String,
+        arguments: Vec<Value>,
+    },
 }
 
 #[derive(Clone, Debug)]
@@ -102,7 +108,7 @@ impl Requests {
     pub fn may_change(&self) -> bool {
         self.all.iter().flatten().any(|request| match &request.action {
             Action::Exec { operation, .. } => !crate::operations::only_reads(operation),
-            Action::Version | Action::Search(_) | Action::Read(..) => false,
+            Action::Version | Action::List | Action::Search(_) | Action::Read(..) => false,
         })
     }
 }
@@ -137,6 +143,9 @@ fn split(path: &str) -> Vec<String> {
 fn of_path(parts: Vec<String>, options: Options) -> Result<Request, Failure> {
     let mut parts = parts.into_iter();
     let kind = parts.next().unwrap_or_else(|| "version".to_owned());
+    if kind.eq_ignore_ascii_case("list") {
+        return Ok(Request { action: Action::List, path: parts.collect(), options });
+    }
     let (bean, member) = (parts.next(), parts.next());
     let attributes = match &member {
         Some(names) if names.contains(',') => {
@@ -207,6 +216,7 @@ fn action(
     };
     Ok(match kind.to_ascii_lowercase().as_str() {
         "version" => Action::Version,
+        "list" => Action::List,
         "search" => Action::Search(bean()?),
         "read" => Action::Read(bean()?, attributes),
         "exec" => {
@@ -216,7 +226,7 @@ fn action(
         }
         _ => {
             let text = format!(
-                "No type with name '{}' is supported: use read, search, exec or version",
+                "No type with name '{}' is supported: use read, search, list, exec or version",
                 shorten(kind)
             );
             return Err(Failure::invalid(text));
@@ -230,6 +240,7 @@ impl Request {
         let mut echo = Map::new();
         let (kind, bean) = match &self.action {
             Action::Version => ("version", None),
+            Action::List => ("list", None),
             Action::Search(bean) => ("search", Some(bean)),
             Action::Read(bean, attributes) => {
                 let names = match attributes {
