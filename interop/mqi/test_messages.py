@@ -19,8 +19,8 @@ def put_with(manager, queue, body, **properties):
     queue.put(body, ibmmq.MD(Format=C.MQFMT_STRING), ibmmq.PMO(Version=3, OriginalMsgHandle=handle.msg_handle))
 
 
-def subscribe(manager, topic, options=MANAGED, name=None, to=None):
-    descriptor = ibmmq.SD(Options=options)
+def subscribe(manager, topic, options=MANAGED, name=None, to=None, **fields):
+    descriptor = ibmmq.SD(Options=options, **fields)
     descriptor.set_vs("ObjectString", topic)
     if name:
         descriptor.set_vs("SubName", name)
@@ -120,6 +120,12 @@ def test_a_subscription_delivers_to_the_applications_queue(manager, queue):
     subscription.close(C.MQCO_REMOVE_SUB)
     publish(manager, "own", b"two")
     assert drain(queue) == []
+
+
+def test_a_subscription_may_have_the_default_level_of_pymqi(manager):
+    subscription = subscribe(manager, "level", SubLevel=0)
+    publish(manager, "level", b"one")
+    assert get(subscription.get_sub_queue(), C.MQGMO_NO_PROPERTIES, PATIENCE_MS)[0] == b"one"
 
 
 def test_a_callback_gets_messages_until_it_is_stopped(manager, queue, connect, name):

@@ -10,6 +10,7 @@
 mod connect;
 mod memory;
 mod messages;
+mod mqai;
 mod properties;
 
 use libmqm_sys as mq;

@@ -174,7 +174,8 @@ fn check_descriptor(sd: &mq::MQSD, request: &SubscribeRequest) -> Result<()> {
         mq::MQRC_TOPIC_STRING_ERROR,
         "character wildcards are not supported: use + and #",
     )?;
-    require(sd.SubLevel == 1, mq::MQRC_SD_ERROR, "subscription levels are not supported")?;
+    // 0 is the default of the Python binding. Higher levels intercept publications.
+    require(matches!(sd.SubLevel, 0 | 1), mq::MQRC_SD_ERROR, "subscription levels are not supported")?;
     require(sd.SubExpiry == mq::MQEI_UNLIMITED, mq::MQRC_SD_ERROR, "SubExpiry is not supported")?;
     match sd.PubPriority {
         mq::MQPRI_PRIORITY_AS_PUBLISHED => {}

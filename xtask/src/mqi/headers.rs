@@ -61,14 +61,8 @@ fn prototype(interface: &Interface, (name, parameters): &(String, Vec<Declared>)
 
 /// The library has no MQAI. Bindings compile with its calls, and each returns a reason code.
 fn bags(interface: &Interface) -> String {
-    let refusal = |function: &(String, Vec<Declared>)| {
-        let unused: String = function.1.iter().map(|(name, _)| format!("(void){name}; ")).collect();
-        format!(
-            "static __inline__ {} {{\n  {unused}\n  *CompCode = MQCC_FAILED;\n  *Reason = MQRC_FUNCTION_NOT_SUPPORTED;\n}}\n",
-            prototype(interface, function)
-        )
-    };
-    let functions: String = interface.mqai.functions.iter().map(refusal).collect();
+    let functions: String =
+        interface.mqai.functions.iter().map(|it| prototype(interface, it) + ";\n").collect();
     format!("#include \"cmqc.h\"\n{}{functions}", declarations(interface, &interface.mqai))
 }
 
