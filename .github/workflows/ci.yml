@@ -7,6 +7,11 @@ concurrency: { group: "ci-${{ github.ref }}", cancel-in-progress: true }
 
 jobs:
   ci:
+    # Together these jobs run the stages of .ci/run.
+    strategy:
+      fail-fast: false
+      matrix:
+        part: [checks, test, python, others]
     runs-on: ubuntu-latest
     timeout-minutes: 120
     # Debian, for its Chromium. Tests of the documentation and of the package make namespaces of their own.
@@ -15,4 +20,6 @@ jobs:
       - uses: actions/checkout@v5
         with: { persist-credentials: false }
       - run: git config --global --add safe.directory "$PWD" && rustup component add clippy rustfmt
-      - run: .ci/run
+      - uses: Swatinem/rust-cache@v2
+        with: { key: "${{ matrix.part }}", cache-on-failure: true }
+      - run: .ci/part ${{ matrix.part }}

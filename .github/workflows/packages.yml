@@ -17,10 +17,17 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with: { persist-credentials: false }
-      - run: rustup default 1.95 && cargo xtask pgo && mkdir target/dist
-      - run: packaging/build-archive target/pgo/release/postroad target/dist && sudo packaging/test-archive target/dist/*.tar.gz
-      - run: packaging/build-deb target/pgo/release/postroad target/dist && sudo packaging/test-deb target/dist/postroad_*.deb
-      - run: cargo xtask mqi target/mqi && packaging/build-mqi-deb target/mqi target/dist
+      - run: rustup default 1.95 && sudo apt-get update && sudo apt-get install -y rpm
+      - uses: mamba-org/setup-micromamba@v2
+      # A release is built from its sources alone.
+      - if: github.event_name != 'push'
+        uses: Swatinem/rust-cache@v2
+        with: { workspaces: ". -> target/pgo" }
+      - run: packaging/with-sysroot cargo xtask pgo && mkdir target/dist
+      - run: for kind in archive deb rpm; do "packaging/build-$kind" target/pgo/release/postroad target/dist; done
+      - run: sudo packaging/with-sysroot packaging/test-archive target/dist/*.tar.gz
+      - run: sudo packaging/test-package target/dist/postroad_*.deb && sudo packaging/test-package target/dist/*.rpm
+      - run: packaging/with-sysroot cargo xtask mqi target/mqi && packaging/build-mqi-deb target/mqi target/dist
       - run: sudo --preserve-env=HOME env "PATH=$PATH" packaging/test-image target/pgo/release/postroad
       - run: docker build -t postroad -f packaging/Containerfile . && docker run --rm postroad --version
       - run: docker save --output target/image-${{ matrix.architecture }}.tar postroad

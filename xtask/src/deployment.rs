@@ -4,8 +4,8 @@ use std::process::Command;
 
 use crate::interop::Suites;
 use crate::report::{Report, Runner};
+use crate::run;
 use crate::workspace::Workspace;
-use crate::{run, rust};
 
 /// The packages of conda-forge that the test of the chart needs.
 const KUBERNETES: [&str; 4] =
@@ -30,12 +30,15 @@ pub(crate) fn kubernetes(workspace: &Workspace, report: &mut Report) -> Result<(
     report.suite("kubernetes", Runner::Pytest, &mut pytest)
 }
 
-/// Runs the README's example from the archive, from the Debian package, and after `cargo install --git`.
+/// Runs the README's example from the archive on glibc 2.28, from the Debian package and the RPM, and after `cargo install --git`.
 pub(crate) fn packages(workspace: &Workspace, report: &mut Report) -> Result<(), String> {
-    let program = rust::build(workspace, true)?.join("postroad");
     let folder = workspace.output().join("packages");
     let script = |name: &str| Command::new(workspace.root().join("packaging").join(name));
-    for kind in ["archive", "deb"] {
+    // A directory of its own, because another linker would rebuild everything for the other stages.
+    let build = ["cargo", "build", "--release", "--locked", "--package=postroad", "--target-dir"];
+    run::must(script("with-sysroot").args(build).arg(folder.join("build")).current_dir(workspace.root()))?;
+    let program = folder.join("build/release/postroad");
+    for (kind, test) in [("archive", "test-archive"), ("deb", "test-package"), ("rpm", "test-package")] {
         let folder = folder.join(kind);
         let failed = |error| format!("{}: {error}", folder.display());
         if folder.exists() {
@@ -46,7 +49,11 @@ pub(crate) fn packages(workspace: &Workspace, report: &mut Report) -> Result<(),
         for package in folder.read_dir().map_err(failed)? {
             report.step(
                 kind,
-                run::status(script(&format!("test-{kind}")).arg(package.map_err(failed)?.path()))?,
+                run::status(
+                    script("with-sysroot")
+                        .arg(script(test).get_program())
+                        .arg(package.map_err(failed)?.path()),
+                )?,
             );
         }
     }
