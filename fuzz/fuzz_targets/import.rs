@@ -2,9 +2,11 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use postroad_import::{Options, activemq, mqsc, um};
+use postroad_import::{Beside, Options, activemq, mqsc, um};
 
 fuzz_target!(|text: &str| {
+    let beside = Beside { login_config: Some(text.to_owned()), ..Beside::default() };
+    assert!(!beside.property_files(text, &Options::default().properties).is_empty());
     let lines = text.split('\n').count();
     for import in [activemq, mqsc, um] {
         match import(text, &Options::default()) {

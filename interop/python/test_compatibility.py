@@ -280,6 +280,18 @@ def the_message_after_a_nack_in_the_dialect(make):
     return program.receive().body, broker.api.call("GET", "queues", "DLQ").body.get("depth", 0)
 
 
+@probe("undeliverable-here", before=0, after=1)
+def the_dead_letters_after_undeliverable_here_in_the_dialect(make):
+    (port,) = free_ports(1)
+    broker = make(config=f'[[listener]]\nprotocol = "amqp"\naddress = "127.0.0.1:{port}"\ndialect = "activemq"\n')
+    broker.queues("jobs")
+    with Client(port) as client:
+        client.sender("jobs").send("poison")
+        client.receiver("jobs", credit=1).receive().modify(undeliverable=True)
+        client.sender("jobs").send("next")
+    return broker.api.call("GET", "queues", "DLQ").body.get("depth", 0)
+
+
 def in_dialect(make, **options):
     """A broker, and a STOMP client of a listener with the dialect."""
     (port,) = free_ports(1)

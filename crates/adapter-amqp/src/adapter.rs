@@ -73,6 +73,8 @@ pub struct Adapter {
     pub(crate) user: String,
     /// Messages with the `user-id` of somebody else are refused.
     checks_user_ids: bool,
+    /// The user as whom SASL ANONYMOUS logs in.
+    anonymous_user: Option<Box<str>>,
     pub(crate) names: Names,
     /// Whether the client is Postroad's MQI library.
     pub(crate) is_mqi: bool,
@@ -133,6 +135,7 @@ impl Adapter {
             peer_address,
             user: String::from(ANONYMOUS),
             checks_user_ids: false,
+            anonymous_user: None,
             warnings: Warnings::default(),
             names: Names::default(),
             is_mqi: false,
@@ -292,9 +295,10 @@ impl Adapter {
                 self.on_end(session, commands);
             }
             Event::RemoteOpen(open) => self.on_open(&open, commands),
-            Event::SaslAnonymous { .. } => {
-                self.login_result(&Login::Accepted { brokers: Arc::default() }, commands);
-            }
+            Event::SaslAnonymous { .. } => match self.anonymous_user.clone() {
+                Some(user) => self.on_plain("", user.into(), &Password::default(), commands),
+                None => self.login_result(&Login::Accepted { brokers: Arc::default() }, commands),
+            },
             Event::SaslPlain { authzid, user, password } => {
                 self.on_plain(&authzid, user, &password, commands);
             }
@@ -485,6 +489,11 @@ impl ProtocolAdapter for Adapter {
     fn report_unread(&self, bytes: usize) {
         let (peer, client) = self.who();
         tracing::warn!(%peer, %client, bytes, "connection closed: the client is not reading its messages");
+    }
+
+    fn allow_anonymous(&mut self, user: &str) {
+        self.anonymous_user = Some(user.into());
+        self.amqp.offer_anonymous();
     }
 
     fn certify(&mut self, user: &str) {

@@ -347,6 +347,11 @@ impl Adapter {
             None => Said::Nothing,
         };
         let outcome = match said {
+            Said::Outcome(Settlement::Modified { undeliverable_here: true, .. })
+                if self.names.has(Behaviour::UndeliverableHere) =>
+            {
+                Settlement::Rejected { reason: Some("the consumer reported undeliverable-here".to_owned()) }
+            }
             Said::Outcome(outcome) => outcome,
             Said::Nothing if !settled => return,
             // Settled without an outcome: the source's default (part 3, section 3.5.3).

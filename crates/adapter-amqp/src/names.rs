@@ -27,6 +27,7 @@ pub(crate) fn consumer(names: &Names, text: &str, kind: Option<Kind>) -> Result<
         selector: options.selector,
         no_local: options.no_local,
         skips_retained: options.skips_retained,
+        is_retroactive: options.is_retroactive,
         priority: options.priority.unwrap_or(0),
         exclusive: options.exclusive,
         ..ConsumerSpec::of_sources(sources)

@@ -304,6 +304,7 @@ fn spec_of(info: &ConsumerInfo, destinations: &[Destination], sources: Vec<Sourc
         selector: info.selector.clone(),
         no_local: info.no_local,
         skips_retained: !info.retroactive,
+        is_retroactive: info.retroactive,
         browse: info.browser,
         durable: if has_topic { info.subscription.clone() } else { None },
         priority: info.priority.into(),

@@ -56,6 +56,7 @@ pub(crate) fn consumer(
         no_local: options.no_local || is_set(frame, "activemq.noLocal") || is_set(frame, "no-local"),
         skips_retained: options.skips_retained
             || (compatibility.has(Behaviour::StompHeaders) && is_cleared(frame, "activemq.retroactive")),
+        is_retroactive: options.is_retroactive || is_set(frame, "activemq.retroactive"),
         browse: is_set(frame, "browser"),
         priority: number(frame, &["activemq.priority", "x-priority"])?.or(options.priority).unwrap_or(0),
         exclusive: options.exclusive || is_set(frame, "activemq.exclusive"),

@@ -111,6 +111,11 @@ pub trait ProtocolAdapter: std::fmt::Debug + Send {
     /// The client's certificate names this user, who needs no password then. Call it before the first input.
     fn certify(&mut self, user: &str);
 
+    /// A client without credentials logs in as this user, with an empty password. Call it before [`Self::certify`].
+    fn allow_anonymous(&mut self, user: &str) {
+        self.certify(user);
+    }
+
     /// Credentials that are to be checked, once. Nothing is read until [`Self::login_result`] is called.
     fn poll_login(&mut self) -> Option<LoginRequest>;
 

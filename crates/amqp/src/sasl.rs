@@ -81,6 +81,13 @@ impl InitiateSasl {
 }
 
 impl Connection {
+    /// Offers ANONYMOUS too. Call it before the first input.
+    pub const fn offer_anonymous(&mut self) {
+        if let Sasl::Accept(offer) = &mut self.sasl {
+            offer.usual.anonymous = true;
+        }
+    }
+
     /// Offers EXTERNAL too: the peer has shown a certificate. Call it before the first input.
     pub const fn offer_external(&mut self) {
         if let Sasl::Accept(offer) = &mut self.sasl {

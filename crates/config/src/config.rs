@@ -414,6 +414,9 @@ pub struct ListenerOptions {
     pub proxy_protocol: bool,
     /// Messages whose `user-id` is not the user of their login are refused.
     pub check_user_id: bool,
+    /// The user of messaging clients that send no credentials.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub anonymous_user: Option<String>,
     /// The way in which its clients write names. That of an `http` listener holds for clients over WebSocket.
     pub dialect: postroad_model::dialect::Dialect,
 }

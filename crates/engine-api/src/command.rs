@@ -238,6 +238,8 @@ pub struct ConsumerSpec {
     pub no_local: bool,
     /// A new subscription does not begin with the retained publications.
     pub skips_retained: bool,
+    /// It also gets the earlier ones that `retain_count` keeps (POL-14).
+    pub is_retroactive: bool,
     /// Looks without taking (QU-2).
     pub browse: bool,
     /// The address must exist: nothing is auto-created for this consumer.
@@ -319,6 +321,7 @@ impl ConsumerSpec {
             selector: None,
             no_local: false,
             skips_retained: false,
+            is_retroactive: false,
             browse: false,
             must_exist: false,
             presettled: false,

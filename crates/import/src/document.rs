@@ -146,6 +146,11 @@ impl Document {
         self.tables.entry((head, next)).or_default()
     }
 
+    /// The table with this head that was added after `index` others.
+    pub(crate) fn nth(&mut self, head: Head, index: usize) -> &mut Table {
+        self.tables.entry((head, index)).or_default()
+    }
+
     /// How many tables there are with this head.
     pub(crate) fn count(&self, head: Head) -> usize {
         let last = self.tables.range((head, 0)..=(head, usize::MAX)).next_back();

@@ -334,6 +334,10 @@ behaviours! {
         after: "Process settings accept either wildcard syntax, as policies do, and a misplaced wildcard is an error. Patterns that \
             matched nothing take effect, also in `delete_match`: run `postroad check` first.",
     }
+    UndeliverableHere("undeliverable-here", V0_6, Scope::Listeners(&["amqp"])) {
+        before: "In the ActiveMQ dialect, a message that an AMQP consumer settles as `undeliverable-here` stays in its queue.",
+        after: "It becomes a dead letter, as in ActiveMQ. Qpid JMS uses that outcome when `maxRedeliveries` is exceeded.",
+    }
     AtomicSync("atomic-sync", V0_6, Scope::CommandLine) {
         before: "If `config reload --sync` refuses to delete something, it applies the rest, but deletes no ACL entries.",
         after: "If the check of `config reload --sync` refuses a step, nothing is changed.",

@@ -165,12 +165,13 @@ pub fn as_written(stored: &str, is_topic: bool, compatibility: Compatibility) ->
     if !compatibility.has(Behaviour::LiteralNames) {
         return written(stored);
     }
+    let (dollar, rest) = stored.strip_prefix(ESCAPED_DOLLAR).map_or(("", stored), |rest| ("$", rest));
     let name = if is_topic {
-        written(stored)
+        written(rest)
     } else {
-        stored.split(ESCAPED_AT).map(written).collect::<Vec<_>>().join("@")
+        rest.split(ESCAPED_AT).map(written).collect::<Vec<_>>().join("@")
     };
-    name.strip_prefix(ESCAPED_DOLLAR).map(|rest| format!("${rest}")).unwrap_or(name)
+    format!("{dollar}{name}")
 }
 
 /// The stored name of the local queue that an address means if its `@` names no broker (DIA-9).
@@ -248,6 +249,8 @@ pub struct ConsumerOptions {
     pub no_local: bool,
     /// `consumer.retroactive=false`.
     pub skips_retained: bool,
+    /// `consumer.retroactive=true`.
+    pub is_retroactive: bool,
     /// `consumer.priority`.
     pub priority: Option<i32>,
     /// `consumer.prefetchSize`.
@@ -533,7 +536,10 @@ fn read_options(whole: &str, query: &str) -> Result<(ConsumerOptions, String), R
             "consumer.selector" => {
                 options.selector = Some(unescape(&value.replace('+', " ")));
             }
-            "consumer.retroactive" => options.skips_retained = !flag()?,
+            "consumer.retroactive" => {
+                options.is_retroactive = flag()?;
+                options.skips_retained = !options.is_retroactive;
+            }
             "consumer.dispatchAsync" => _ = flag()?,
             "consumer.maximumPendingMessageLimit" if matches!(value, "0" | "-1") => {}
             _ if key.starts_with("consumer.") => return Err(bad("is not supported: remove it")),

@@ -11,7 +11,7 @@ use bytes::{Bytes, BytesMut};
 use postroad_amqp_codec::composite::decode_composite;
 use postroad_amqp_codec::message::{
     Body, Header, MessageId, Properties, PropertiesRef, Sections, Span, ValueRef, check_annotations,
-    find_in_map, merge_message_annotations, write_message_annotations,
+    find_in_map, merge_message_annotations, write_application_properties, write_message_annotations,
 };
 use postroad_amqp_codec::{DecodeError, Encode, Reader, Symbol, Value};
 
@@ -396,6 +396,21 @@ impl Message {
             return None;
         }
         PropertiesRef::parse(self.properties.of(&self.bytes)).ok()
+    }
+
+    /// The same message with an application property added or replaced.
+    ///
+    /// # Errors
+    /// Its properties can't be decoded.
+    pub fn with_application_property(&self, name: &'static str, value: Value) -> Result<Self, DecodeError> {
+        let (before, after) = self.around_application_properties();
+        let mut out = BytesMut::with_capacity(self.len() + 48);
+        out.extend_from_slice(self.annotations().unwrap_or_default());
+        out.extend_from_slice(&before);
+        let own = Some(self.application_properties()).filter(|section| !section.is_empty());
+        write_application_properties(&mut out, own, [(name, value)])?;
+        out.extend_from_slice(&after);
+        Self::from_stored(out.freeze(), self.annotations_len())
     }
 }
 

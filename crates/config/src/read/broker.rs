@@ -84,6 +84,8 @@ pub(super) fn broker(mut table: Table<'_>, config: &mut Config) {
         &mut broker.retain_topics,
         patterns::list(&mut table, "retain_topics", PatternSetting::RetainedTopics),
     );
+    set(&mut broker.retain_count, table.integer("retain_count", 1..=10_000));
+    set(&mut broker.populate_user_id, table.boolean("populate_user_id"));
     set(&mut broker.max_hops, table.integer("max_hops", 1..=64));
     set(&mut broker.max_transit_queues, table.integer("max_transit_queues", 0..=1_000_000));
     set(&mut broker.changes, table.word("changes"));
@@ -411,7 +413,7 @@ pub(super) fn tls(mut table: Table<'_>, tls: &mut TlsSettings) {
 }
 
 /// Reads `[[user]]`.
-pub(super) fn user(mut table: Table<'_>) -> Option<Defined<User>> {
+pub(super) fn user(mut table: Table<'_>, listeners: &[Defined<crate::Listener>]) -> Option<Defined<User>> {
     let written = table.text("name");
     let plain = table.text("password");
     let variable = table.text("password_env");
@@ -461,13 +463,16 @@ pub(super) fn user(mut table: Table<'_>) -> Option<Defined<User>> {
         .or_else(|| variable.map(|text| Password::Environment(text.value)))
         .or_else(|| file.map(|text| Password::File(PathBuf::from(text.value))))
         .or_else(|| hash.map(|text| Password::Hash(text.value)));
-    if !certificate
+    let mut anonymous = listeners.iter().filter_map(|it| it.value.options.anonymous_user.as_ref());
+    let needs_password =
+        !certificate && written.as_ref().is_none_or(|name| anonymous.all(|it| *it != name.value));
+    if needs_password
         && !["password", "password_env", "password_file", "password_hash"].iter().any(|key| table.has(key))
     {
         table.missing(Code::MissingKey, "password_file", "\"path to the password file\"");
     }
     let places = table.finish();
-    if password.is_none() && !certificate {
+    if password.is_none() && needs_password {
         return None;
     }
     let value = User {

@@ -36,6 +36,7 @@ pub(super) fn listener(mut table: Table<'_>) -> Option<Defined<Listener>> {
         websocket_only: table.boolean("websocket_only").unwrap_or_default(),
         proxy_protocol: table.boolean("proxy_protocol").unwrap_or_default(),
         check_user_id: table.boolean("check_user_id").unwrap_or_default(),
+        anonymous_user: table.text("anonymous_user").map(|name| name.value),
         dialect: table.word("dialect").unwrap_or_default(),
     };
     if options.websocket_only && protocol.is_some_and(|protocol| protocol != Protocol::Http) {

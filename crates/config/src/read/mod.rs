@@ -133,13 +133,14 @@ pub(crate) fn document(mut root: Table<'_>, broker_name: &str) -> Draft {
     }
     telemetry(&mut root, &mut config);
     rules(&mut root, &mut config.broker);
-    let users: Vec<_> = root.tables("user", "[[user]]").into_iter().filter_map(broker::user).collect();
+    let listeners: Vec<_> =
+        root.tables("listener", "[[listener]]").into_iter().filter_map(listener::listener).collect();
+    let users = root.tables("user", "[[user]]");
+    let users: Vec<_> = users.into_iter().filter_map(|table| broker::user(table, &listeners)).collect();
     let security = logins(&mut root, !users.is_empty(), &mut config);
     if let Some(table) = root.table("tls", "[tls]") {
         broker::tls(table, &mut config.tls);
     }
-    let listeners =
-        root.tables("listener", "[[listener]]").into_iter().filter_map(listener::listener).collect();
     let channels = root.tables("channel", "[[channel]]");
     let channels = channels.into_iter().filter_map(|table| things::channel(table, &bases)).collect();
     let queues = root.tables("queue", "[[queue]]");

@@ -17,7 +17,7 @@ impl Broker {
         &mut self,
         key: ProducerKey,
         tag: u64,
-        message: Box<Incoming>,
+        mut message: Box<Incoming>,
         settled: bool,
     ) -> bool {
         let moved = self.place_again(key);
@@ -25,11 +25,11 @@ impl Broker {
         producer.note_received();
         let (conn, link, store) = (producer.conn(), producer.link(), producer.store());
         let (placed, options) = producer.target();
+        let checked = self.check_user_id(conn, &mut message);
         let spare = (settled && self.storage.state.may_not_arrive(store, &message)).then(|| message.clone());
         let (lost, durable, is_unanswered) =
             (moved.as_ref().err().cloned(), message.durable, message.is_unanswered);
-        let checked = self.check_user_id(conn, &message).and(moved);
-        let outcome = checked.and_then(|()| self.publish_to(conn, placed, options, message));
+        let outcome = checked.and(moved).and_then(|()| self.publish_to(conn, placed, options, message));
         let outcome = match (outcome, spare) {
             (Err(refusal), Some(message)) if self.keep_unresolved(conn, store, &message, &refusal) => {
                 Ok(Step(0))

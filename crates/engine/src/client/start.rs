@@ -4,12 +4,9 @@ use crate::broker::Broker;
 use crate::command::{ConnId, ConsumerSource, ConsumerSpec};
 use crate::effect::Delivery;
 use crate::manage::discards::first_since;
-use bytes::BytesMut;
-use postroad_amqp_codec::message::write_application_properties;
-use postroad_amqp_codec::{DecodeError, Value};
+use postroad_amqp_codec::Value;
 use postroad_model::address::{Address, Kind};
 use postroad_model::definition::Right;
-use postroad_model::message::Message;
 use postroad_model::name::shorten;
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::settings::Start;
@@ -54,19 +51,8 @@ pub(super) fn resolve(
 #[cold]
 pub(super) fn show_event_id(delivery: &mut Delivery) {
     let Some(&(_, id)) = delivery.annotations.channel.as_ref() else { return };
-    match with_event_id(&delivery.message, id) {
+    match delivery.message.with_application_property(EVENT_ID_PROPERTY, Value::Long(id.cast_signed())) {
         Ok(message) => delivery.message = message,
         Err(error) => tracing::warn!(event = id, %error, "failed to add the event id to a delivery"),
     }
-}
-
-fn with_event_id(message: &Message, id: u64) -> Result<Message, DecodeError> {
-    let (before, after) = message.around_application_properties();
-    let mut out = BytesMut::with_capacity(message.len() + 48);
-    out.extend_from_slice(message.annotations().unwrap_or_default());
-    out.extend_from_slice(&before);
-    let own = Some(message.application_properties()).filter(|section| !section.is_empty());
-    write_application_properties(&mut out, own, [(EVENT_ID_PROPERTY, Value::Long(id.cast_signed()))])?;
-    out.extend_from_slice(&after);
-    Message::from_stored(out.freeze(), message.annotations_len())
 }

@@ -5,17 +5,41 @@ use crate::command::ConnId;
 use crate::state::State;
 use crate::store::Store;
 use crate::store::message_ids::MAX_KNOWN_ID;
+use postroad_amqp_codec::Value;
 use postroad_model::mention::Mention;
-use postroad_model::message::Incoming;
+use postroad_model::message::{Incoming, bad_message};
 use postroad_model::refusal::{Code, Refusal};
 
 impl Broker {
     /// Refuses a message that names another user than its sender's login, if the listener asks for that (AU-17). This is the first
-    /// check of a client's message: a later refusal may keep the message as a dead letter.
+    /// check of a client's message: a later refusal may keep the message as a dead letter. Then `populate_user_id` applies.
     #[expect(clippy::inline_always, reason = "it saves copies of its result on the hot path")]
     #[inline(always)]
-    pub(crate) fn check_user_id(&self, conn: ConnId, message: &Incoming) -> Result<(), Refusal> {
-        if self.clients.checking_user_id.is_empty() { Ok(()) } else { self.compare_user_id(conn, message) }
+    pub(crate) fn check_user_id(&self, conn: ConnId, message: &mut Incoming) -> Result<(), Refusal> {
+        if !self.clients.checking_user_id.is_empty() {
+            self.compare_user_id(conn, message)?;
+        }
+        if self.storage.state.settings.populate_user_id {
+            self.populate_user_id(conn, message)
+        } else {
+            Ok(())
+        }
+    }
+
+    #[inline(never)]
+    fn populate_user_id(&self, conn: ConnId, incoming: &mut Incoming) -> Result<(), Refusal> {
+        let user = self.name_of_user(conn);
+        let id = Some(user.to_owned().into());
+        let mut message =
+            incoming.message.with_properties(user.len(), |all| all.user_id = id).map_err(bad_message)?;
+        // Some consumers would see the sender's property instead.
+        if message.application_property("JMSXUserID").is_some() {
+            message = message
+                .with_application_property("JMSXUserID", Value::String(user.to_owned()))
+                .map_err(bad_message)?;
+        }
+        incoming.message = message;
+        Ok(())
     }
 
     #[inline(never)]

@@ -209,6 +209,7 @@ fn spec(source: &str, how: u8) -> ConsumerSpec {
         browse_after: None,
         fails_if_paused: false,
         skips_retained: false,
+        is_retroactive: false,
         source: ConsumerSource::Address(Address::parse(source, None).unwrap()),
         selector: (how & 3 == 3).then(|| "k = 1 OR k = 2".to_owned()),
         no_local: false,

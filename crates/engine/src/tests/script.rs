@@ -347,6 +347,7 @@ fn consume(broker: &mut Broker, rest: &[&str]) -> Done {
         browse_after: None,
         fails_if_paused: false,
         skips_retained: false,
+        is_retroactive: false,
         source,
         selector: option(rest, "selector").map(str::to_owned),
         no_local: rest.contains(&"no_local"),

@@ -8,6 +8,7 @@ pub(crate) mod distant;
 pub(crate) mod echo;
 pub(crate) mod figures;
 pub(crate) mod heir;
+mod history;
 pub(crate) mod kept;
 pub(crate) mod look;
 pub(crate) mod mark;
@@ -50,6 +51,8 @@ pub(crate) struct Topics {
     pub(crate) objects: BTreeMap<String, String>,
     /// The retained publication of each topic.
     kept: BTreeMap<Arc<str>, EventId>,
+    /// The earlier ones.
+    history: history::History,
     /// The latest figures of `$SYS`, by their topics.
     figures: BTreeMap<Arc<str>, String>,
     /// Bytes of memory for what clients made: retained publications, and filters of subscriptions.

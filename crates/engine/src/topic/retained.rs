@@ -9,7 +9,7 @@ use crate::state::State;
 use crate::storage::Storage;
 use crate::topic::mq::pattern;
 use crate::topic::settings::before_wildcards;
-use crate::topic::{RETAINED_COST, Topics, network, settings};
+use crate::topic::{RETAINED_COST, Topics, history, network, settings};
 use postroad_amqp_codec::Value;
 use postroad_amqp_codec::message::{ValueRef, write_message_annotations};
 use postroad_model::definition::Right;
@@ -82,7 +82,6 @@ pub(super) fn keep(
     stamp: Option<StoreUid>,
 ) {
     let key = retained_log(&mut broker.storage);
-    let before = broker.storage.state.topics.kept.get(topic).copied();
     broker.storage.prove_identity(key);
     let publisher = Extra::publisher_of(of.and_then(Extra::sender), None);
     let report = of.map_or_else(ReportOptions::default, |of| of.report.only_marks());
@@ -92,9 +91,12 @@ pub(super) fn keep(
     let facts =
         Facts { stays_on_disk: facts.stays_on_disk || !broker.storage.state.disk_full, ..facts.clone() };
     broker.store_event(key, body, &facts, Some(Arc::new(extra)));
-    if let Some(before) = before {
-        broker.take_out(key, &[before], Removal::Replaced);
-    }
+    let state = &broker.storage.state;
+    let earlier = usize::from(state.settings.retain_count.saturating_sub(1));
+    // Brokers that share a retained publication exchange only the latest one.
+    let has_history = earlier > 0 && stamp.is_none() && settings::is_always_retained(state, topic);
+    let replaced = state.topics.history.beyond(topic, if has_history { earlier } else { 0 });
+    broker.take_out(key, &replaced, Removal::Replaced);
     if stamp.is_some() {
         network::retained::note_change(&mut broker.storage, topic, None);
     }
@@ -140,7 +142,8 @@ pub(crate) fn forget_older(broker: &mut Broker, event: &StoredEvent) {
         .retained
         .filter(|_| own.is_some_and(|own| at > own) && settings::goes_abroad(state, topic))
     {
-        broker.take_out(log, &[state.topics.kept[topic]], Removal::Replaced);
+        let id = state.topics.kept[topic];
+        history::take_out(broker, log, &[id], Removal::Replaced);
     }
 }
 
@@ -174,13 +177,13 @@ fn purge(broker: &mut Broker, ids: &[EventId]) {
         let entry = broker.storage.state.stores[log].log.get(*id);
         let topic = entry.and_then(|entry| entry.event().extra.as_ref()?.topic.clone());
         if topic.is_some_and(|topic| note_removal(&mut broker.storage, &topic)) {
-            broker.take_out(log, &[*id], Removal::Purged);
+            history::take_out(broker, log, &[*id], Removal::Purged);
             broker.storage.work.end_long_step();
         }
     }
     let left = ids.iter().copied().filter(|id| broker.storage.state.stores[log].log.get(*id).is_some());
     let left: Vec<EventId> = left.collect();
-    broker.take_out(log, &left, Removal::Purged);
+    history::take_out(broker, log, &left, Removal::Purged);
 }
 
 /// Notes a removal for other brokers; false unless the topic belongs to the network.
@@ -207,7 +210,8 @@ pub(super) fn forget_retained_of(
     };
     let ids: Vec<EventId> = retained(state, filter).filter(may_send).collect();
     if is_local {
-        broker.take_out(log.key, &ids, Removal::Purged);
+        let log = log.key;
+        history::take_out(broker, log, &ids, Removal::Purged);
     } else {
         purge(broker, &ids);
     }
@@ -324,19 +328,22 @@ impl Topics {
 
     /// A publication was retained: the latest of its topic counts.
     pub(crate) fn note_stored(&mut self, event: &StoredEvent) {
-        if let Some(topic) = event.extra.as_ref().and_then(|extra| extra.topic.clone()) {
-            let cost = RETAINED_COST + topic.len() as u64;
-            if self.kept.insert(topic, event.id).is_none() {
-                self.remembered += cost;
-            }
+        let Some(topic) = event.extra.as_ref().and_then(|extra| extra.topic.as_ref()) else { return };
+        match self.kept.insert(Arc::clone(topic), event.id) {
+            None => self.remembered += RETAINED_COST + topic.len() as u64,
+            Some(before) if before != event.id => self.history.insert(topic, before),
+            Some(_) => {}
         }
     }
 
     /// A retained publication has left.
     pub(crate) fn note_removed(&mut self, event: &StoredEvent) {
-        if let Some(topic) = event.extra.as_ref().and_then(|extra| extra.topic.as_ref())
-            && self.kept.get(topic) == Some(&event.id)
-        {
+        let Some(topic) = event.extra.as_ref().and_then(|extra| extra.topic.as_ref()) else { return };
+        if self.kept.get(topic) != Some(&event.id) {
+            self.history.remove(topic, event.id);
+        } else if let Some(earlier) = self.history.pop_newest(topic) {
+            self.kept.insert(Arc::clone(topic), earlier);
+        } else {
             self.kept.remove(topic);
             self.network.retained.note_gone(topic, event);
             self.remembered -= RETAINED_COST + topic.len() as u64;

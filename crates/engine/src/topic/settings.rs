@@ -58,9 +58,13 @@ pub(crate) fn topic_to_publish(state: &State, topic: &str) -> Result<TopicPlace,
     let max_expiry = topic_setting(state, topic, |settings| settings.max_expiry).map_or(0, |(most, _)| most);
     let content_type = topic_setting(state, topic, |settings| settings.content_type.clone());
     let content_type = content_type.and_then(|(kind, _)| Symbol::new(kind.as_str()).ok());
-    let mut patterns = state.patterns.retain_topics.iter();
-    let retains = !topic.starts_with('$') && patterns.any(|it| it.matches(topic));
+    let retains = is_always_retained(state, topic);
     Ok(TopicPlace { name: topic.into(), max_expiry, content_type, retains })
+}
+
+/// Whether `retain_topics` has a topic.
+pub(super) fn is_always_retained(state: &State, topic: &str) -> bool {
+    !topic.starts_with('$') && state.patterns.retain_topics.iter().any(|it| it.matches(topic))
 }
 
 /// Refuses a filter that would slow down publishing.

@@ -29,7 +29,10 @@ pub(crate) fn subscription_to(
     retained::check_search(&broker.storage.state, filter)?;
     let new = ObjectKey(broker.storage.state.next_object);
     let key = find_or_subscribe(broker, conn, filter, spec, selector)?;
-    if key == new && selector.is_some() {
+    if key == new && spec.is_retroactive && !broker.storage.state.topics.history.is_empty() {
+        deliver::deliver_retained(broker, key);
+        super::history::deliver(&mut broker.storage.state, key);
+    } else if key == new && selector.is_some() {
         // Their messages may have to be read first.
         deliver::deliver_retained(broker, key);
     } else if key == new {

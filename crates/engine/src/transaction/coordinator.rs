@@ -280,9 +280,9 @@ impl<'a> Coordinator<'a> {
         conn: ConnId,
         placed: Option<Placed>,
         options: Options,
-        message: Incoming,
+        mut message: Incoming,
     ) -> Result<Put, Refusal> {
-        self.engine.broker.check_user_id(conn, &message)?;
+        self.engine.broker.check_user_id(conn, &mut message)?;
         let before = self.engine.state().stores.of_first_use();
         let (placed, options) = self.engine.broker.place_of_message(conn, placed, options, &message)?;
         let store = placed.store;

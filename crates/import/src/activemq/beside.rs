@@ -1,16 +1,14 @@
 //! The files beside `activemq.xml`: the web console in `jetty.xml`, and the users and groups of JAAS (NET-1404).
 
 use super::Importer;
+use super::jaas::{self, Module};
 use crate::Fate;
 use crate::document::is_host;
-use crate::placeholders::is_known;
-use crate::xml::{self, Element, children};
+use crate::placeholders::{filled, is_known};
+use crate::xml::{self, Element, children, tag};
 use std::collections::BTreeMap;
 
-const USERS: &str = "users.properties";
-const GROUPS: &str = "groups.properties";
-/// The users of the console of ActiveMQ 5, as `NAME: PASSWORD, ROLE`.
-const REALM: &str = "jetty-realm.properties";
+type Properties = BTreeMap<String, String>;
 
 /// The settings of the console from ActiveMQ 6.3 on.
 const JETTY_SPRING: &str = "jetty-spring.properties";
@@ -34,39 +32,124 @@ pub(super) struct User<'b> {
 }
 
 impl Beside {
-    /// The names of the properties files that an import may use. None leads into another directory.
+    /// The paths of the properties files that a configuration names: absolute, or relative to its directory. `given` has the
+    /// values of placeholders.
     #[must_use]
-    pub fn property_files(&self) -> Vec<String> {
-        let quoted = self.login_config.iter().flat_map(|text| text.split('"'));
-        let named = quoted.filter(|name| name.ends_with(".properties") && !name.contains(['/', '\\', '\n']));
-        [USERS, GROUPS, REALM, JETTY_SPRING].into_iter().chain(named).map(str::to_owned).collect()
+    pub fn property_files(&self, configuration: &str, given: &Properties) -> Vec<String> {
+        let domains = self.login_config.as_deref().and_then(jaas::parse).unwrap_or_default();
+        let modules = domains.values().flatten().filter(|it| it.is("PropertiesLoginModule"));
+        let mut locations: Vec<String> = modules.flat_map(files_of_module).collect();
+        for text in [Some(configuration), self.jetty.as_deref()].into_iter().flatten() {
+            // The import reports a syntax error.
+            let Ok(wrapped) = xml::wrap(text) else { continue };
+            let Ok(document) = xml::parse(&wrapped) else { continue };
+            locations.extend(document.descendants().flat_map(files_of_bean));
+        }
+        locations.iter().filter_map(|it| path_of(it, given)).chain([JETTY_SPRING.to_owned()]).collect()
     }
 
-    /// The users of a JAAS domain, if a `PropertiesLoginModule` alone admits them. Without `login.config` the files have their usual names.
-    pub(super) fn jaas_users(&self, domain: &str) -> Option<Vec<User<'_>>> {
-        let (users, groups) = match &self.login_config {
-            Some(text) => files_of_domain(text, domain)?,
-            None => (USERS.to_owned(), GROUPS.to_owned()),
+    /// The values of the placeholders in a configuration. A later file overrides an earlier one, and `given` all of them.
+    pub(super) fn placeholders(&self, root: Element<'_>, given: &Properties) -> Properties {
+        let locations = root.descendants().filter(|it| is_placeholder_bean(*it)).flat_map(files_of_bean);
+        let files = locations.filter_map(|it| self.properties.get(&path_of(&it, given)?));
+        files.chain([given]).flat_map(Clone::clone).collect()
+    }
+
+    /// The login modules of a JAAS domain.
+    pub(super) fn modules(&self, domain: &str) -> Result<Vec<Module>, &'static str> {
+        let text = self.login_config.as_deref().ok_or("there is no login.config next to this file")?;
+        let mut domains = jaas::parse(text).ok_or("login.config has a syntax error")?;
+        domains.remove(domain).ok_or("login.config does not define this domain")
+    }
+}
+
+/// The path of a location. `None` if it depends on an unknown placeholder, or on ActiveMQ's working directory.
+fn path_of(location: &str, given: &Properties) -> Option<String> {
+    let location = filled(location, given, false);
+    let path = location.strip_prefix("file:").unwrap_or(&location);
+    let mut own_directory = ["${activemq.conf}/", "${activemq.base}/conf/", "classpath:"].into_iter();
+    let path = match own_directory.find_map(|prefix| path.strip_prefix(prefix)) {
+        Some(relative) => relative.trim_start_matches('/'),
+        None if path.starts_with('/') => path,
+        None => return None,
+    };
+    is_known(path).then(|| path.to_owned())
+}
+
+/// The locations of the users and of the groups of a `PropertiesLoginModule`.
+fn files_of_module(module: &Module) -> [String; 2] {
+    ["user", "group"].map(|kind| {
+        let named = module.option(&format!("org.apache.activemq.jaas.properties.{kind}"));
+        let name = named.map_or_else(|| format!("{kind}s.properties"), str::to_owned);
+        format!("{}/{name}", module.option("baseDir").unwrap_or("classpath:"))
+    })
+}
+
+pub(super) fn is_placeholder_bean(bean: Element<'_>) -> bool {
+    tag(bean) == "property-placeholder"
+        || bean.attribute("class").is_some_and(|it| it.contains("Placeholder"))
+}
+
+/// The locations that a Spring placeholder configurer or a Jetty realm names.
+pub(super) fn files_of_bean(bean: Element<'_>) -> Vec<String> {
+    if !is_placeholder_bean(bean)
+        && bean.attribute("class").is_none_or(|it| !it.ends_with("HashLoginService"))
+    {
+        return Vec::new();
+    }
+    let properties =
+        children(bean).filter(|it| matches!(it.attribute("name"), Some("location" | "locations" | "config")));
+    let values = properties
+        .flat_map(|it| it.descendants())
+        .filter_map(|it| if it.is_text() { it.text() } else { it.attribute("value") });
+    let locations = values.chain(bean.attribute("location")).flat_map(|list| list.split(',')).map(str::trim);
+    locations.filter(|it| !it.is_empty()).map(str::to_owned).collect()
+}
+
+impl<'o> Importer<'o> {
+    /// The entries of a properties file that an element needs. The report says whether it was read.
+    pub(super) fn read_file(&mut self, element: Element<'_>, location: &str) -> Option<&'o Properties> {
+        let path = path_of(location, self.given);
+        let entries = path.as_ref().and_then(|path| self.beside.properties.get(path));
+        let (fate, result) = match (&path, entries) {
+            (_, Some(_)) => (Fate::Taken, "was read"),
+            (Some(_), None) => (Fate::Missing, "was not found: copy it there, and import again"),
+            (None, None) => (
+                Fate::Missing,
+                "was not read: make its path absolute, or define its placeholders with --properties",
+            ),
         };
+        let path = path.as_deref().unwrap_or(location).escape_debug();
+        self.reading.note(element, fate, &format!("the file '{path}' {result}"));
+        entries
+    }
+
+    /// The users of a JAAS domain, if a `PropertiesLoginModule` alone admits them.
+    pub(super) fn users_of_domain(&mut self, element: Element<'_>, domain: &str) -> Option<Vec<User<'o>>> {
+        let modules = self
+            .beside
+            .modules(domain)
+            .inspect_err(|why| self.reading.note(element, Fate::Missing, why))
+            .ok()?;
+        self.reading.note(element, Fate::Taken, "the file 'login.config' was read");
+        let module = jaas::deciding(&modules, "PropertiesLoginModule")?;
+        let [users, groups] = files_of_module(module).map(|location| self.read_file(element, &location));
         let mut memberships = BTreeMap::<&str, Vec<&str>>::new();
-        for (group, members) in self.properties.get(&groups).into_iter().flatten() {
+        for (group, members) in groups.into_iter().flatten() {
             members.split(',').for_each(|member| memberships.entry(member.trim()).or_default().push(group));
         }
-        let users = self.properties.get(&users)?.iter();
-        Some(
-            users
-                .map(|(name, password)| User {
-                    name,
-                    password,
-                    groups: memberships.remove(name.as_str()).unwrap_or_default(),
-                })
-                .collect(),
-        )
+        let users = users?.iter().map(|(name, password)| User {
+            name,
+            password,
+            groups: memberships.remove(name.as_str()).unwrap_or_default(),
+        });
+        Some(users.collect())
     }
 
-    fn realm_users(&self) -> Vec<User<'_>> {
-        let entries = self.properties.get(REALM).into_iter().flatten();
-        let users = entries.map(|(name, value)| {
+    /// The users of the console of ActiveMQ 5, as `NAME: PASSWORD, ROLE`.
+    fn realm_users(&mut self, import: Element<'_>, realm: Element<'_>) -> Vec<User<'o>> {
+        let entries = files_of_bean(realm).first().and_then(|location| self.read_file(import, location));
+        let users = entries.into_iter().flatten().map(|(name, value)| {
             let mut parts = value.split(',').map(str::trim);
             // Jetty's hashes are no passwords.
             let is_plain = |text: &&str| !["OBF:", "MD5:", "CRYPT:"].iter().any(|it| text.starts_with(it));
@@ -78,27 +161,7 @@ impl Beside {
         });
         users.collect()
     }
-}
 
-/// The files of users and of groups that the first module of a domain names.
-fn files_of_domain(login_config: &str, domain: &str) -> Option<(String, String)> {
-    let blocks = login_config.split("/*").enumerate();
-    let text: String =
-        blocks.filter_map(|(at, it)| if at == 0 { Some(it) } else { Some(it.split_once("*/")?.1) }).collect();
-    let text = text.lines().filter(|line| !line.trim_start().starts_with("//")).collect::<Vec<_>>().join(" ");
-    let mut domains = text.split('}').filter_map(|block| block.split_once('{'));
-    let (_, modules) = domains.find(|(name, _)| name.trim_matches([';', '"', ' ', '\t']) == domain)?;
-    let (module, others) = modules.split_once(';')?;
-    let mut words = module.split_whitespace();
-    let is_enough = words.next()?.ends_with(".PropertiesLoginModule")
-        && (words.next()? == "sufficient" || others.trim().is_empty());
-    let file = |option: &str, default: &str| {
-        module.split_once(option).and_then(|(_, rest)| rest.split('"').nth(1)).unwrap_or(default).to_owned()
-    };
-    is_enough.then(|| (file("jaas.properties.user", USERS), file("jaas.properties.group", GROUPS)))
-}
-
-impl Importer<'_> {
     /// Takes the address and the administrators of the web console from `jetty.xml`. Without users at the broker, the address stays
     /// local: Postroad's HTTP listener has no logins of its own.
     pub(super) fn console(&mut self, import: Element<'_>, has_passwords: bool) {
@@ -133,13 +196,13 @@ impl Importer<'_> {
         let port = setting("port").and_then(|port| port.parse().ok());
         let roles = value(bean("id", "adminSecurityConstraint"), "roles").unwrap_or_default();
         let users = match value(bean("class", "JAASLoginService"), "loginModuleName") {
-            Some(domain) => beside.jaas_users(&domain).unwrap_or_default(),
-            None if is_spring => Vec::new(),
-            None => beside.realm_users(),
+            _ if !has_passwords => Vec::new(),
+            Some(domain) => self.users_of_domain(import, &domain).unwrap_or_default(),
+            None => {
+                bean("class", "HashLoginService").map(|it| self.realm_users(import, it)).unwrap_or_default()
+            }
         };
-        let is_admin = |user: &User<'_>| {
-            has_passwords && roles.split(',').any(|role| user.groups.contains(&role.trim()))
-        };
+        let is_admin = |user: &User<'_>| roles.split(',').any(|role| user.groups.contains(&role.trim()));
         self.console_admins =
             users.iter().filter(|it| is_admin(it)).map(|it| (it.name, it.password)).collect();
         self.http_address = (host.unwrap_or_else(|| "127.0.0.1".to_owned()), port.unwrap_or(8161));

@@ -167,6 +167,9 @@ impl Importer<'_> {
         } else {
             host
         };
+        if !needs_certificate {
+            self.password_listeners.push(self.out.count(Head::Listener));
+        }
         let listener = self.out.listener(protocol, &format!("{host}:{port}"), tls);
         if protocol == "http" {
             listener.set("websocket_only", true);

@@ -67,7 +67,13 @@ impl Importer<'_> {
         if !self.queues.contains(name) {
             let settings = self.own_settings(name);
             let defined = self.out.define(Head::Queue, name, &settings, &self.queue_base);
-            defined.map_err(|refusal| refusal.message)?;
+            let table = defined.map_err(|refusal| refusal.message)?;
+            if let Some(ttl) = self.dead_letter_ttls.get(name).filter(|ttl| **ttl > 0) {
+                table.set("ttl", format!("{ttl}ms")).set("expiry_queue", "");
+                if name == super::dead_letter_expiry::DISCARDED {
+                    table.set("paused", true);
+                }
+            }
             self.queues.insert(name.to_owned());
         }
         Ok("[[queue]]".to_owned())

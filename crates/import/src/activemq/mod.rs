@@ -1,12 +1,16 @@
 //! The XML configuration of ActiveMQ Classic.
 
+mod anonymous;
 pub(crate) mod beside;
 mod cleaning;
 mod composites;
 mod connectors;
+mod dead_letter_expiry;
 mod destinations;
 mod flow_control;
+mod jaas;
 mod links;
+mod message_plugins;
 mod patterns;
 mod policy;
 mod policy_tables;
@@ -65,9 +69,9 @@ const BROKER: &[Known] = &[
     ),
     (&["schedulePeriodForDestinationPurge"], Fate::Needless, "applies only if gcInactiveDestinations is set"),
     (
-        &["populateJMSXUserID", "useAuthenticatedPrincipalForJMSXUserID"],
-        Fate::Missing,
-        "the sender's user name is not added to messages",
+        &["useAuthenticatedPrincipalForJMSXUserID"],
+        Fate::Needless,
+        "populate_user_id always uses the authenticated user",
     ),
     (
         &["allowTempAutoCreationOnSend"],
@@ -83,7 +87,9 @@ pub(super) fn import(text: &str, options: &Options) -> Result<Imported, Fault> {
     let wrapped = xml::wrap(text)?;
     let document = xml::parse(&wrapped)?;
     let root = document.root_element();
-    let mut importer = Importer::new(Reading::new(&wrapped, options), &options.beside);
+    let with_files =
+        Options { properties: options.beside.placeholders(root, &options.properties), ..options.clone() };
+    let mut importer = Importer::new(Reading::new(&wrapped, &with_files), options);
     importer.has_activemq_neighbours = options.has_activemq_neighbours;
     importer.document(root, options)?;
     let Importer { reading, out, .. } = importer;
@@ -95,6 +101,16 @@ pub(super) fn import(text: &str, options: &Options) -> Result<Imported, Fault> {
 struct Importer<'o> {
     reading: Reading<'o>,
     beside: &'o beside::Beside,
+    /// The placeholders of `--properties`.
+    given: &'o BTreeMap<String, String>,
+    /// The indexes of the listeners whose connectors required no client certificate.
+    password_listeners: Vec<usize>,
+    /// `[broker] retain_count`.
+    retain_count: u16,
+    /// The `ttl` of each dead-letter queue that a strategy names. 0: none.
+    dead_letter_ttls: BTreeMap<String, u64>,
+    /// A plugin overrides all dead-letter strategies.
+    discards_dead_letters: bool,
     /// The host and the port of the HTTP listener.
     http_address: (String, u16),
     /// The passwords of the web console's administrators that are no users yet.
@@ -137,7 +153,7 @@ struct Importer<'o> {
 }
 
 impl<'o> Importer<'o> {
-    fn new(reading: Reading<'o>, beside: &'o beside::Beside) -> Self {
+    fn new(reading: Reading<'o>, options: &'o Options) -> Self {
         let mut original = QueueSettings {
             expiry_queue: Some(DEAD_LETTERS.to_owned()),
             max_priority: 0,
@@ -149,7 +165,12 @@ impl<'o> Importer<'o> {
         original.forwarding.order_timeout = 10_000;
         Self {
             reading,
-            beside,
+            beside: &options.beside,
+            given: &options.properties,
+            password_listeners: Vec::new(),
+            retain_count: 1,
+            dead_letter_ttls: BTreeMap::new(),
+            discards_dead_letters: false,
             http_address: ("127.0.0.1".to_owned(), 8161),
             console_admins: BTreeMap::new(),
             out: Document::default(),
@@ -204,7 +225,7 @@ impl<'o> Importer<'o> {
                         }
                     }
                     "networkConnectors" => connectors.push(block),
-                    "bean" => self.java_object(block),
+                    "bean" | "property-placeholder" => self.java_object(block),
                     "import"
                         if block.attribute("resource").is_some_and(|name| name.contains("jetty"))
                             && console.is_none() =>
@@ -230,9 +251,15 @@ impl<'o> Importer<'o> {
     }
 
     fn java_object(&mut self, bean: Element<'_>) {
-        let class = bean.attribute("class").unwrap_or_default();
-        if class.contains("Placeholder") {
-            self.reading.whole(bean, Fate::Needless, "placeholders are resolved from --properties");
+        if beside::is_placeholder_bean(bean) {
+            for location in beside::files_of_bean(bean) {
+                self.read_file(bean, &location);
+            }
+            self.reading.whole(
+                bean,
+                Fate::Needless,
+                "placeholders are resolved from its files and from --properties",
+            );
         } else {
             self.reading.whole(bean, Fate::Missing, "Java beans are not supported");
         }
@@ -256,6 +283,7 @@ impl<'o> Importer<'o> {
         let settings = self.out.table(Head::Broker).set("dead_letter_queue", DEAD_LETTERS);
         settings.set("reply_routing", "demand").set("dead_letter_routing", "demand");
         settings.set("activemq_tools", true);
+        self.message_plugins(broker);
         self.policies(broker);
         self.virtual_topics(broker);
         self.find_composite_queues(broker);

@@ -106,10 +106,7 @@ const OF_OTHER_KIND: &[Known] = &[(
 )];
 
 /// Attributes of dead-letter strategies that become nothing.
-const STRATEGY: &[Known] = &[
-    (&["enableAudit", "maxAuditDepth", "maxProducersToAudit"], Fate::Needless, ""),
-    (&["expiration"], Fate::Missing, "dead letters do not expire"),
-];
+const STRATEGY: &[Known] = &[(&["enableAudit", "maxAuditDepth", "maxProducersToAudit"], Fate::Needless, "")];
 
 impl Importer<'_> {
     /// Reads all policies; that for every queue becomes `[defaults.queue]`.
@@ -165,6 +162,9 @@ impl Importer<'_> {
         self.reading.known(entry, ENTRY);
         for child in children(entry) {
             match tag(child) {
+                "deadLetterStrategy" if self.discards_dead_letters => {
+                    self.reading.whole(child, Fate::Needless, "discardingDLQBrokerPlugin overrides it");
+                }
                 "deadLetterStrategy" => self.dead_letters(child, is_queue, &mut settings),
                 "dispatchPolicy" if children(child).any(|policy| !PLAIN_DISPATCH.contains(&tag(policy))) => {
                     self.reading.whole(
@@ -174,7 +174,7 @@ impl Importer<'_> {
                     );
                 }
                 "pendingQueuePolicy" if settings.max_bytes > 0 => self.reading.container(child),
-                "subscriptionRecoveryPolicy" if self.last_image(entry, child) => {}
+                "subscriptionRecoveryPolicy" if self.recovery_policy(entry, child) => {}
                 "pendingQueuePolicy"
                 | "pendingSubscriberPolicy"
                 | "pendingDurableSubscriberPolicy"
@@ -189,7 +189,7 @@ impl Importer<'_> {
                     self.reading.whole(child, Fate::Missing, "slow consumers are not disconnected");
                 }
                 "subscriptionRecoveryPolicy" => {
-                    let note = "to replay earlier messages, define the topic as a [[channel]] with retention = \"log\"";
+                    let note = "retroactive consumers get no earlier messages: set retain_topics and retain_count in [broker]";
                     self.reading.whole(child, Fate::Missing, note);
                 }
                 _ => {}
@@ -198,22 +198,30 @@ impl Importer<'_> {
         settings
     }
 
-    /// Takes over a recovery policy that keeps the last publication of each topic. Returns whether it is one.
-    fn last_image(&mut self, entry: Element<'_>, block: Element<'_>) -> bool {
+    /// Takes over a recovery policy that keeps the last publications of each topic. Returns whether it is one.
+    fn recovery_policy(&mut self, entry: Element<'_>, block: Element<'_>) -> bool {
         let list = self.reading.peek(entry, "topic");
         let list = list
             .or_else(|| (tag_of_parent(entry) == "defaultEntry").then(|| ">".to_owned()))
             .unwrap_or_default();
         let is_sound = |name: &&str| PolicySettings::of(PolicyTarget::Queue, name).conflicts().is_empty();
         let topics: Vec<&str> = destinations(&list, true).map(|(name, _)| name).filter(is_sound).collect();
-        if topics.is_empty() || !children(block).any(|it| tag(it) == "lastImageSubscriptionRecoveryPolicy") {
-            return false;
+        let count = children(block).find_map(|policy| match tag(policy) {
+            "lastImageSubscriptionRecoveryPolicy" => Some(1),
+            "fixedCountSubscriptionRecoveryPolicy" if !policy.has_attribute("maximumSize") => Some(100),
+            "fixedCountSubscriptionRecoveryPolicy" => self.reading.number(policy, "maximumSize", 1..=10_000),
+            _ => None,
+        });
+        let Some(count) = count.filter(|_| !topics.is_empty()) else { return false };
+        if count > self.retain_count {
+            self.retain_count = count;
+            self.out.table(Head::Broker).set("retain_count", count);
         }
         self.last_images.extend(topics.into_iter().map(str::to_owned));
         let all: Vec<&str> = self.last_images.iter().map(String::as_str).collect();
         self.out.table(Head::Broker).set("retain_topics", all);
-        let note = "mapped to retain_topics: the last publication is retained, also across restarts, and sent to new STOMP, AMQP and \
-             MQTT subscribers";
+        let note = "mapped to retain_topics, with the highest retain_count of all policies. Publications are retained on disk, and the last \
+             one is also sent to new STOMP, AMQP and MQTT subscribers that are not retroactive";
         self.reading.whole(block, Fate::Changed, note);
         true
     }
@@ -262,15 +270,12 @@ impl Importer<'_> {
                 "individualDeadLetterStrategy" => self.individual_dead_letters(strategy, is_queue, settings),
                 "sharedDeadLetterStrategy" => self.shared_dead_letters(strategy, settings),
                 "discarding" | "discardingDeadLetterStrategy" => {
-                    self.reading.whole(
-                        strategy,
-                        Fate::Missing,
-                        "dead letters are retained until they are deleted",
-                    );
+                    self.discard(strategy, settings);
                     continue;
                 }
                 _ => continue,
             }
+            self.dead_letter_expiration(strategy, settings);
             if let Some(expired) = self.reading.flag(strategy, "processExpired") {
                 if !expired {
                     settings.expiry_queue = None;
@@ -280,7 +285,7 @@ impl Importer<'_> {
                 self.reading.attribute(strategy, "processExpired", Fate::Taken, note);
             }
             if let Some(is_kept) = self.reading.flag(strategy, "processNonPersistent") {
-                settings.redelivery.discard_non_persistent = !is_kept;
+                settings.redelivery.discard_non_persistent &= !is_kept;
                 self.reading.attribute(
                     strategy,
                     "processNonPersistent",
@@ -330,7 +335,9 @@ impl Importer<'_> {
     /// Gives topics the dead-letter settings of the default entry, which counts for them too.
     fn default_entry_for_topics(&mut self, entry: Element<'_>) {
         let mut settings = self.queue_base.clone();
-        if let Some(strategy) = entry.descendants().find(|it| tag(*it) == "individualDeadLetterStrategy") {
+        if let Some(strategy) = entry.descendants().find(|it| tag(*it) == "individualDeadLetterStrategy")
+            && !self.discards_dead_letters
+        {
             let keeps_expired = settings.expiry_queue.is_some();
             self.individual_dead_letters(strategy, false, &mut settings);
             settings.expiry_queue.take_if(|_| !keeps_expired);

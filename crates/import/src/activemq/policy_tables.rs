@@ -167,7 +167,8 @@ impl Importer<'_> {
         }
         let all = self.policies.values().chain([&self.queue_base]);
         let letters = all.filter_map(|settings| settings.redelivery.dead_letter_queue.as_ref());
-        let names = self.policies.keys().chain(self.redeliveries.keys()).chain(letters);
+        let expiring = self.dead_letter_ttls.iter().filter(|(_, ttl)| **ttl > 0).map(|(name, _)| name);
+        let names = self.policies.keys().chain(self.redeliveries.keys()).chain(letters).chain(expiring);
         let names: BTreeSet<String> =
             names.filter(|name| !is_pattern(name) && !name.contains(NAME_PLACEHOLDER)).cloned().collect();
         for name in names {

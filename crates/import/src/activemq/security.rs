@@ -26,16 +26,10 @@ const PLUGINS: &[Known] = &[
     (&["statisticsBrokerPlugin"], Fate::Taken, "mapped to [broker] activemq_tools, for OpenWire and STOMP"),
     (&["loggingBrokerPlugin"], Fate::Missing, "use the REST API, the metrics or the log instead"),
     (&["runtimeConfigurationPlugin"], Fate::Changed, "after editing the file, run 'postroad config reload'"),
-    (&["discardingDLQBrokerPlugin"], Fate::Missing, "dead letters are retained until they are deleted"),
-    (
-        &["timeStampingBrokerPlugin"],
-        Fate::Missing,
-        "the time to live always starts when the message arrives; limit it with [defaults.queue] expiry_default and expiry_max",
-    ),
 ];
 
 /// Plugins that keep nobody out. Any other one may.
-const HARMLESS: [&str; 14] = [
+pub(super) const HARMLESS: [&str; 14] = [
     "statisticsBrokerPlugin",
     "loggingBrokerPlugin",
     "runtimeConfigurationPlugin",
@@ -72,7 +66,7 @@ pub(super) fn password_advice(password: Option<&str>, file: &str) -> String {
     format!("{}store the password in {file}", why.map(|why| format!("{why}: ")).unwrap_or_default())
 }
 
-impl<'o> Importer<'o> {
+impl Importer<'_> {
     pub(super) fn plugins(&mut self, broker: Element<'_>) {
         children(broker)
             .filter(|block| tag(*block) == "plugins")
@@ -91,7 +85,9 @@ impl<'o> Importer<'o> {
             self.has_logins |= !HARMLESS.contains(&tag(plugin));
             if tag(plugin) == "simpleAuthenticationPlugin" {
                 self.users(plugin, has_rights, &mut names);
-            } else if let Some(users) = self.jaas_users_of(plugin) {
+            } else if let Some(users) =
+                self.jaas_domain(plugin).and_then(|it| self.users_of_domain(plugin, &it))
+            {
                 self.jaas_users(plugin, users, &mut names);
             } else if tag(plugin) == "authorizationPlugin" {
                 self.rights(plugin);
@@ -109,6 +105,7 @@ impl<'o> Importer<'o> {
                 self.reading.note(broker, fate, &format!("web console administrator '{name}': {note}"));
             }
         }
+        self.anonymous_access(broker, &mut names);
         let mut logins = plugins(broker).filter(|plugin| checks_passwords(*plugin));
         if let Some(plugin) = logins.next().filter(|_| !has_rights && !names.is_empty()) {
             let has_statistics = plugins(broker).any(|plugin| tag(plugin) == "statisticsBrokerPlugin");
@@ -144,8 +141,6 @@ impl<'o> Importer<'o> {
 
     fn users(&mut self, plugin: Element<'_>, has_rights: bool, names: &mut BTreeSet<String>) {
         self.reading.container(plugin);
-        self.reading
-            .known(plugin, &[(&["anonymousAccessAllowed"], Fate::Missing, "all clients must authenticate")]);
         for list in children(plugin) {
             self.reading.container(list);
             for user in children(list).filter(|user| tag(*user) == "authenticationUser") {
@@ -165,10 +160,11 @@ impl<'o> Importer<'o> {
         }
     }
 
-    fn jaas_users_of(&self, plugin: Element<'_>) -> Option<Vec<User<'o>>> {
+    /// The domain of a `jaasAuthenticationPlugin`.
+    pub(super) fn jaas_domain(&self, plugin: Element<'_>) -> Option<String> {
         let domain =
             self.reading.peek(plugin, "configuration").unwrap_or_else(|| "activemq-domain".to_owned());
-        (tag(plugin) == "jaasAuthenticationPlugin").then(|| self.beside.jaas_users(&domain))?
+        (tag(plugin) == "jaasAuthenticationPlugin").then_some(domain)
     }
 
     fn jaas_users(&mut self, plugin: Element<'_>, users: Vec<User<'_>>, names: &mut BTreeSet<String>) {
@@ -182,7 +178,7 @@ impl<'o> Importer<'o> {
                 self.reading.note(plugin, fate, &format!("user '{}': {note}", crate::account::shown(name)));
             }
         }
-        let note = "mapped to a [[user]] for each user in the properties files next to this file; other login modules are not imported";
+        let note = "mapped to a [[user]] for each user in the properties files; other login modules are not imported";
         self.reading.whole(plugin, Fate::Changed, note);
     }
 

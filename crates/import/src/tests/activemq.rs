@@ -371,7 +371,10 @@ fn the_files_beside_a_configuration_give_users_and_the_address_of_the_console() 
             "address = 0.0.0.0:8162; groups = [imported-admin, admins, admin]; password = secret-a; {bob}"
         )
     );
-    assert!(with_files(jaas, "", module).ends_with(&format!(
+    let realm = "<bean class='org.eclipse.jetty.security.HashLoginService'>
+        <property name='config' value='${activemq.conf}/jetty-realm.properties'/></bean>";
+    assert!(!with_files(jaas, &realm.replace("jetty-realm", "private/realm"), module).contains("root"));
+    assert!(with_files(jaas, realm, module).ends_with(&format!(
         "admins]; password = secret-a; {bob}; groups = [admin]; password_file = secrets/root"
     )));
     // An open broker must not get an administrative interface that other machines reach.

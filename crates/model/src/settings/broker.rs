@@ -163,6 +163,10 @@ pub struct BrokerSettings {
     pub virtual_topics: Vec<super::VirtualTopicRule>,
     /// Patterns of the topics on which each publication is retained.
     pub retain_topics: Vec<String>,
+    /// Publications that are retained on each of those topics, for retroactive consumers.
+    pub retain_count: u16,
+    /// Whether the `user-id` of a client's message is set to its sender's user.
+    pub populate_user_id: bool,
     /// Links that a message may cross at most, whatever the links themselves allow (ARR-6).
     pub max_hops: u8,
     /// Queues that the broker makes at most for messages which only pass through it. Messages for further ones wait at the neighbour.
@@ -280,6 +284,8 @@ impl Default for BrokerSettings {
             has_virtual_topics: true,
             virtual_topics: Vec::new(),
             retain_topics: Vec::new(),
+            retain_count: 1,
+            populate_user_id: false,
             max_hops: 16,
             max_transit_queues: 10_000,
             changes: Changes::default(),

@@ -25,7 +25,7 @@ pub(crate) struct ImportCommand {
 
 #[derive(Debug, Subcommand)]
 enum Source {
-    /// Read the XML configuration of ActiveMQ Classic, with jetty.xml and the JAAS user files beside it
+    /// Read the XML configuration of ActiveMQ Classic, with jetty.xml and login.config beside it, and the properties files that they name
     Activemq {
         #[command(flatten)]
         import: ImportArgs,
@@ -91,14 +91,15 @@ impl ImportCommand {
         match self.source {
             Source::Activemq { import, properties, neighbours } => {
                 let properties = properties.map(|file| read(&file, postroad_text::properties)).transpose()?;
+                let properties = properties.unwrap_or_default();
                 let options = Options {
-                    properties: properties.unwrap_or_default(),
-                    beside: beside(&import.file).unwrap_or_else(|error| {
+                    beside: beside(&import.file, &properties).unwrap_or_else(|error| {
                         eprintln!(
                             "warning: skipping the other files in the configuration directory: {error}"
                         );
                         Beside::default()
                     }),
+                    properties,
                     has_activemq_neighbours: neighbours == "activemq",
                     ..Options::default()
                 };
@@ -167,7 +168,7 @@ impl ImportArgs {
 }
 
 /// Reads the console's configuration and the users from the directory of an ActiveMQ configuration.
-fn beside(file: &Path) -> io::Result<Beside> {
+fn beside(file: &Path, given: &std::collections::BTreeMap<String, String>) -> io::Result<Beside> {
     let bytes = |name: &str| {
         let path = Some(file.with_file_name(name)).filter(|path| file.is_file() && path.is_file());
         let read = path.map(|path| postroad_text::file(&path)).transpose();
@@ -176,7 +177,9 @@ fn beside(file: &Path) -> io::Result<Beside> {
     let text = |name| bytes(name)?.map(postroad_text::text_or_latin1).transpose();
     let mut beside =
         Beside { jetty: text("jetty.xml")?, login_config: text("login.config")?, ..Beside::default() };
-    for name in beside.property_files() {
+    // The import itself reports a configuration that it can't read.
+    let configuration = if file.is_file() { read(file, postroad_text::text).ok() } else { None };
+    for name in beside.property_files(&configuration.unwrap_or_default(), given) {
         let entries = bytes(&name)?.map(postroad_text::properties).transpose()?;
         beside.properties.extend(entries.map(|entries| (name, entries)));
     }

@@ -39,6 +39,8 @@ pub struct Caller {
 /// How somebody has logged in.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Proof {
+    /// Without credentials, as the `anonymous_user` of a listener.
+    Anonymous,
     /// With the password that has this mark.
     Password(u64),
     /// With a certificate: its id, and those of its authorities.
@@ -52,7 +54,7 @@ impl Caller {
     pub(crate) fn principal(&self) -> &str {
         match &self.proof {
             Proof::Company { principal, .. } => principal,
-            Proof::Password(_) | Proof::Certificate(_) => &self.user,
+            Proof::Anonymous | Proof::Password(_) | Proof::Certificate(_) => &self.user,
         }
     }
 
@@ -419,6 +421,15 @@ impl Logins {
         let mut users = self.users.subscribe();
         users.mark_changed();
         Some(users).filter(|_| !self.open)
+    }
+
+    /// Logs in the `anonymous_user` of a listener. It can never connect as a broker.
+    pub(crate) fn anonymously(&self, user: String, via: Via) -> Result<Caller, LoginError> {
+        if !self.open && !self.is_local(&user) {
+            tracing::warn!(user, peer = %via.peer, "login refused: the listener's anonymous_user does not exist");
+            return Err(LoginError::Refused);
+        }
+        Ok(Caller { user, brokers: Arc::default(), via, proof: Proof::Anonymous })
     }
 
     /// Logs in the user that a verified certificate names (TLS-8).

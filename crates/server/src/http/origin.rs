@@ -24,6 +24,9 @@ pub(crate) struct Origin {
     /// Its listener refuses a `user-id` that is not the user's.
     #[serde(default)]
     pub(crate) checks_user_id: bool,
+    /// The `anonymous_user` of its listener.
+    #[serde(default)]
+    pub(crate) anonymous_user: Option<String>,
     /// The dialect of its listener.
     #[serde(default)]
     pub(crate) dialect: Dialect,
@@ -53,6 +56,7 @@ impl Origin {
             path: path.unwrap_or_default(),
             checks_user_id,
             dialect,
+            anonymous_user: options.anonymous_user.clone(),
             member: None,
             aborts: false,
         }

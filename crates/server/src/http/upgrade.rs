@@ -74,6 +74,7 @@ async fn upgrade(State(gate): State<Gate>, mut request: Request) -> Response {
     let mut origin = super::Origin::of(&request);
     // A browser shows its certificate whichever page asks.
     origin.certified.take_if(|_| is_foreign(request.headers()));
+    origin.anonymous_user.take_if(|_| is_foreign(request.headers()));
     let upgraded = hyper::upgrade::on(&mut request);
     crate::tasks::spawn(async move {
         match upgraded.await.map(|upgraded| super::connections::into_socket(upgraded, origin)) {

@@ -51,9 +51,19 @@ pub(crate) struct Arrival {
     pub give_way: GiveWay,
     /// The user that its certificate names.
     pub certified: Option<Certified>,
+    /// The `anonymous_user` of its listener.
+    pub anonymous_user: Option<Box<str>>,
 }
 
 impl Arrival {
+    /// Lets the client log in without credentials, if its listener has a user for that.
+    pub(crate) fn allow_anonymous(&mut self, user: Option<&str>, adapter: &mut Adapter) {
+        if let Some(user) = user {
+            adapter.allow_anonymous(user);
+            self.anonymous_user = Some(user.into());
+        }
+    }
+
     /// The client has shown a certificate with this name. If that is a user's, the client needs no password.
     pub(crate) fn certify(&mut self, certified: Option<Certified>, adapter: &mut Adapter, logins: &Logins) {
         self.certified = certified.filter(|certified| logins.by_certificate(certified, self.via).is_some());
@@ -592,9 +602,14 @@ impl<S: Stream> Connection<S> {
         arrival.newcomer.take_if(|_| !arrival.is_crowded);
         let (logins, via) = (self.place.threads.logins.clone(), arrival.via);
         let certified = arrival.certified.clone().filter(|certified| certified.name == request.user);
+        let is_anonymous = arrival.anonymous_user.as_deref() == Some(request.user.as_str())
+            && request.password.as_str().is_empty();
         self.login = Some(Box::pin(async move {
             if let Some(certified) = certified {
                 return logins.by_certificate(&certified, via).ok_or(LoginError::Refused);
+            }
+            if is_anonymous {
+                return logins.anonymously(request.user, via);
             }
             logins.log_in(&request.user, request.password.as_str(), via).await
         }));

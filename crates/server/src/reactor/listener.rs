@@ -88,7 +88,17 @@ impl Connections {
         }
         let open = self.table.lock().unwrap_or_else(PoisonError::into_inner).open;
         let is_crowded = open > self.limit - self.limit / NEWCOMERS_PART;
-        Some((seat?, Arrival { via, is_crowded, newcomer: Some(newcomer), give_way, certified: None }))
+        Some((
+            seat?,
+            Arrival {
+                via,
+                is_crowded,
+                newcomer: Some(newcomer),
+                give_way,
+                certified: None,
+                anonymous_user: None,
+            },
+        ))
     }
 
     /// Seats an HTTP connection, which may become a WebSocket client, while half of the seats are free.
@@ -154,7 +164,7 @@ pub(super) async fn accept(reactor: Rc<Reactor>, row: &'static Row, bound: Bound
                 continue;
             }
         };
-        let Some((seat, arrival)) = reactor.connections.arrive(Via { protocol, peer }).await else {
+        let Some((seat, mut arrival)) = reactor.connections.arrive(Via { protocol, peer }).await else {
             continue;
         };
         let conn = seat.conn;
@@ -173,7 +183,9 @@ pub(super) async fn accept(reactor: Rc<Reactor>, row: &'static Row, bound: Bound
             is_websocket: false,
             members: &|| reactor.members(tls),
         };
-        let (adapter, reactor) = (reactor.adapters.accept(row, client), Rc::clone(&reactor));
+        let mut adapter = reactor.adapters.accept(row, client);
+        arrival.allow_anonymous(options.anonymous_user.as_deref(), &mut adapter);
+        let reactor = Rc::clone(&reactor);
         // Two kinds of task: connections without TLS take no memory for it.
         if tls {
             crate::tasks::spawn_local(async move {

@@ -28,6 +28,10 @@ impl ProtocolAdapter for SharedPort {
         self.chosen.input(now_ms, bytes, commands);
     }
 
+    fn allow_anonymous(&mut self, user: &str) {
+        self.amqp.iter_mut().chain([&mut self.chosen]).for_each(|adapter| adapter.allow_anonymous(user));
+    }
+
     fn certify(&mut self, user: &str) {
         self.amqp.iter_mut().chain([&mut self.chosen]).for_each(|adapter| adapter.certify(user));
     }

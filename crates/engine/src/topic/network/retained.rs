@@ -195,7 +195,7 @@ pub(crate) fn remove_before(broker: &mut Broker, topic: &str, time: WallMs) {
 pub(crate) fn remove(broker: &mut Broker, topic: &str, stamp: Stamp) {
     let state = &broker.storage.state;
     if let Some((log, id)) = state.fanout.retained.zip(state.topics.kept.get(topic).copied()) {
-        broker.take_out(log, &[id], Removal::Replaced);
+        crate::topic::history::take_out(broker, log, &[id], Removal::Replaced);
     }
     note_change(&mut broker.storage, topic, Some(stamp));
 }

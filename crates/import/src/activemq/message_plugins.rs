@@ -1,0 +1,85 @@
+//! Settings of the broker that change each message: forced persistence, time stamping and `populateJMSXUserID`.
+
+use super::Importer;
+use super::security::plugins;
+use crate::Fate;
+use crate::document::Head;
+use crate::xml::{Element, tag};
+use postroad_model::settings::StoreType;
+
+/// The longest time to live that is imported: ten years, in milliseconds.
+pub(super) const LONGEST_TTL: u64 = 3_650 * 86_400_000;
+
+impl Importer<'_> {
+    /// Changes the defaults on which the policies build.
+    pub(super) fn message_plugins(&mut self, broker: Element<'_>) {
+        if let Some(is_on) = self.reading.flag(broker, "populateJMSXUserID") {
+            self.out.table(Head::Broker).set("populate_user_id", is_on);
+            self.reading.attribute(broker, "populateJMSXUserID", Fate::Taken, "[broker] populate_user_id");
+        }
+        for plugin in plugins(broker) {
+            match tag(plugin) {
+                "forcePersistencyModeBrokerPlugin" => self.forced_persistence(plugin),
+                // ActiveMQ's scheduler restarts the time to live when a message is due.
+                "timeStampingBrokerPlugin"
+                    if broker.has_attribute("schedulerSupport")
+                        && self.reading.is(broker, "schedulerSupport") != Some(false) =>
+                {
+                    let note = "not imported beside schedulerSupport, because a message could expire during its delay. If all delays are \
+                                shorter, set expiry_max in [defaults.queue]";
+                    self.reading.whole(plugin, Fate::Missing, note);
+                }
+                "timeStampingBrokerPlugin" => self.time_stamping(plugin),
+                "discardingDLQBrokerPlugin" => self.discarding_plugin(plugin),
+                _ => {}
+            }
+        }
+    }
+
+    fn forced_persistence(&mut self, plugin: Element<'_>) {
+        let flag = self.reading.flag(plugin, "persistenceFlag");
+        if flag.is_none() && plugin.has_attribute("persistenceFlag") {
+            return self.reading.whole(
+                plugin,
+                Fate::Missing,
+                "senders choose the persistence of their messages",
+            );
+        }
+        let is_persistent = flag == Some(true);
+        // A broker with persistent="false" has no store.
+        let has_store = self.original.store_type != StoreType::Reliable;
+        self.original.store_type =
+            if is_persistent && has_store { StoreType::Persistent } else { StoreType::Reliable };
+        self.channel_base.store_type = self.original.store_type;
+        self.original.redelivery.discard_non_persistent = !is_persistent;
+        let note =
+            "mapped to type in [defaults]. For wildcard subscriptions, senders still choose the persistence";
+        self.reading.whole(plugin, Fate::Changed, note);
+    }
+
+    fn time_stamping(&mut self, plugin: Element<'_>) {
+        let [default, ceiling] = ["zeroExpirationOverride", "ttlCeiling"]
+            .map(|name| self.reading.number(plugin, name, 0..=LONGEST_TTL).unwrap_or(0));
+        // With futureOnly, ActiveMQ never shortens a sender's time to live.
+        let shortens = ceiling > 0
+            && (!plugin.has_attribute("futureOnly")
+                || self.reading.flag(plugin, "futureOnly") == Some(false));
+        let default = if ceiling > 0 { default.min(ceiling) } else { default };
+        if shortens && default == ceiling {
+            self.original.expiry_max = ceiling;
+        } else {
+            self.original.expiry_default = default;
+            if shortens {
+                let note = "a sender's time to live is not limited. To limit that of all messages, also of those without one, set \
+                            expiry_max instead of expiry_default in [defaults.queue]";
+                self.reading.attribute(plugin, "ttlCeiling", Fate::Missing, note);
+            }
+        }
+        if shortens && default > 0 {
+            self.channel_base.ttl = ceiling;
+        }
+        let note = "mapped to expiry_default or expiry_max in [defaults.queue]. If both limits are set, topics get the ceiling as ttl, \
+                    except for wildcard subscriptions. JMSTimestamp stays the sender's";
+        self.reading.whole(plugin, Fate::Changed, note);
+    }
+}

@@ -1,0 +1,243 @@
+"""Plugins, strategies and logins of an imported activemq.xml, in a running broker."""
+
+import contextlib
+import re
+import tomllib
+
+import pytest
+import websocket
+
+from harness import Cluster, Refused, eventually, proves
+from harness.mqtt import Device
+from harness.stomp import Program
+from harness.tools import Tools
+
+USERS = '<users><authenticationUser username="jo" password="secret" groups="staff"/></users>'
+ANONYMOUS = f"""<plugins><simpleAuthenticationPlugin anonymousAccessAllowed="true">{USERS}</simpleAuthenticationPlugin>
+  <authorizationPlugin><map><authorizationMap><authorizationEntries>
+    <authorizationEntry queue=">" read="staff" write="staff"/><authorizationEntry queue="open" write="anonymous"/>
+  </authorizationEntries></authorizationMap></map></authorizationPlugin></plugins>"""
+
+
+@pytest.fixture
+def imported(make_broker):
+    """Starts a broker with the import of these elements. `edit` changes the result, and `report` has the import report."""
+    def start(inside="", attributes="", edit=lambda text: text, arguments=()):
+        broker = make_broker(start=False, arguments=arguments)
+        ports = {"amqp": broker.amqp_port, "stomp": broker.stomp_port, "mqtt": broker.mqtt_port}
+        connectors = "".join(f'<transportConnector uri="{scheme}://127.0.0.1:{port}"/>' for scheme, port in ports.items())
+        source = broker.folder / "activemq.xml"
+        source.write_text(f'<broker brokerName="A" {attributes}>{inside}<transportConnectors>{connectors}</transportConnectors></broker>')
+        done = broker.cli("import", "activemq", str(source))
+        assert done.returncode == 0, done.stderr
+        text = done.stdout.replace(':8161"', f':{broker.http_port}"') + '\n[storage]\nsegment_size = "8MiB"\n'
+        if "\n[[user]]" in text:
+            text += '[[user]]\nname = "root"\npassword = "r"\n'
+            broker.api.login = ("root", "r")
+        broker.config.write_text(edit(text))
+        broker.report = done.stderr
+        broker.start()
+        return broker
+    return start
+
+
+def policies(*entries):
+    return f"<destinationPolicy><policyMap><policyEntries>{''.join(entries)}</policyEntries></policyMap></destinationPolicy>"
+
+
+def strategy(queue, element):
+    return f'<policyEntry queue="{queue}"><deadLetterStrategy>{element}</deadLetterStrategy></policyEntry>'
+
+
+def recovery(element):
+    return policies(f'<policyEntry topic="rates.>"><subscriptionRecoveryPolicy>{element}</subscriptionRecoveryPolicy></policyEntry>')
+
+
+def poison(broker, *queues):
+    client = broker.connect()
+    for queue in queues:
+        client.sender(queue).send(queue, durable=True)
+        client.receiver(queue, credit=1).receive().modify(undeliverable=True)
+        client.round_trip()
+
+
+def backlog(broker):
+    return {it["name"]: it["depth"] for it in broker.api.must("GET", "queues")["items"] if it["depth"]}
+
+
+def test_forced_persistence_outlasts_a_crash(imported):
+    broker = imported('<plugins><forcePersistencyModeBrokerPlugin persistenceFlag="true"/></plugins>')
+
+    def subscribe():
+        return broker.connect("app").receiver("topic://news", name="all", durable=True)
+
+    subscribe().detach()
+    for address in ("orders", "topic://news"):
+        broker.connect().sender(address).send("kept", durable=False)
+    broker.restart()
+    assert (broker.connect().receiver("orders").accept(1), subscribe().accept(1)) == (["kept"], ["kept"])
+
+
+@pytest.mark.parametrize(("attributes", "advice", "hours"), [
+    ('zeroExpirationOverride="7200000" ttlCeiling="7200000"', "", [2, 1, 2]),
+    ('zeroExpirationOverride="7200000" ttlCeiling="7200000" futureOnly="true"', "", [2, 1, 9]),
+    ('ttlCeiling="7200000"', "", [0, 1, 9]),
+    ('ttlCeiling="7200000"', 'expiry_max = "2h"\n', [2, 1, 2]),
+])
+def test_time_stamping_expires_no_more_than_activemq(imported, attributes, advice, hours):
+    plugin = f"<plugins><timeStampingBrokerPlugin {attributes}/></plugins>"
+    client = imported(plugin, edit=lambda text: text.replace("\n[defaults.queue]\n", f"\n[defaults.queue]\n{advice}")).connect()
+    for asked in (0, 1, 9):
+        client.sender("q").send("x", ttl=asked * 3600)
+    assert [round(it.wire.ttl / 3600) for it in client.receiver("q", credit=3).take(3)] == hours
+
+
+def test_time_stamping_lets_no_scheduled_message_expire_during_its_delay(imported):
+    broker = imported('<plugins><timeStampingBrokerPlugin zeroExpirationOverride="1"/></plugins>', 'schedulerSupport="true"')
+    Program(broker).send("/queue/q", "late", AMQ_SCHEDULED_DELAY="200")
+    assert broker.connect().receiver("q").accept(1) == ["late"]
+
+
+def test_dead_letters_expire_only_where_their_strategy_says_so(imported):
+    shared = '<sharedDeadLetterStrategy {}><deadLetterQueue><queue physicalName="{}"/></deadLetterQueue></sharedDeadLetterStrategy>'
+    broker = imported(policies(
+        strategy(">", "<discarding/>"), strategy("kept", "<sharedDeadLetterStrategy/>"),
+        strategy("short", shared.format('expiration="1"', "brief")),
+        strategy("a", shared.format('expiration="1"', "common")), strategy("b", shared.format("", "common")),
+    ))
+    poison(broker, "b", "kept", "other", "short")
+    eventually(lambda: backlog(broker), {"ActiveMQ.DLQ": 1, "common": 1})
+
+
+@pytest.mark.parametrize("element", ["sharedDeadLetterStrategy", "individualDeadLetterStrategy"])
+def test_the_advice_for_other_expiring_dead_letters(imported, element):
+    broker = imported(policies(strategy(">", f'<{element} expiration="1"/>')))
+    poison(broker, "q")
+    eventually(lambda: ["DLQ" in name for name in backlog(broker)], [True])
+    done = broker.shell(re.search(r"'(postroad queue alter .*?)'", broker.report)[1].replace("NAME", "q") + f" --url {broker.api.root}")
+    assert done.returncode == 0, done.stderr
+    eventually(lambda: backlog(broker), {})
+
+
+def test_the_discarding_plugin_and_its_advice(imported):
+    broker = imported(policies(strategy("a", "<individualDeadLetterStrategy/>")) + "<plugins><discardingDLQBrokerPlugin/></plugins>")
+    poison(broker, "a", "b")
+    eventually(lambda: backlog(broker), {})
+    rule = '[[dlq_rule]]\ndest = "a"\naction = "discard"\n'
+    broker = imported('<plugins><discardingDLQBrokerPlugin dropAll="false" dropOnly="a"/></plugins>', edit=lambda text: text + rule)
+    poison(broker, "a", "b")
+    eventually(lambda: backlog(broker), {"ActiveMQ.DLQ": 1})
+    assert broker.connect().receiver("ActiveMQ.DLQ").accept(1) == ["b"]
+
+
+@pytest.mark.parametrize(("policy", "advice"), [
+    ('<fixedCountSubscriptionRecoveryPolicy maximumSize="3"/>', ""),
+    ("<timedSubscriptionRecoveryPolicy/>", 'retain_topics = ["rates.>"]\nretain_count = 3\n'),
+])
+def test_a_retroactive_consumer_gets_the_history(imported, policy, advice):
+    broker = imported(recovery(policy), edit=lambda text: text.replace("\n[broker]\n", f"\n[broker]\n{advice}"))
+
+    def past(topic, count, **options):
+        receiver = broker.connect().receiver(f"topic://{topic}", **options)
+        return receiver.accept(count) + [it.body for it in receiver.drain()]
+
+    client = broker.connect()
+    slow = client.receiver("topic://rates.eu")
+    for number, topic in enumerate(["eu", "us", "eu", "eu", "eu", "eu"]):
+        client.sender(f"topic://rates.{topic}").send(number, properties={"n": number})
+    assert slow.accept(5) == [0, 2, 3, 4, 5]
+    for how in ("kill", "stop"):
+        assert past("rates.>?consumer.retroactive=true", 4) == [1, 3, 4, 5]
+        assert past("rates.eu?consumer.retroactive=true", 2, selector="n < 5") == [3, 4]
+        assert past("rates.eu", 1) == [5]
+        broker.restart(how)
+    assert past("rates.eu?consumer.retroactive=true", 3) == [3, 4, 5]
+    assert broker.shell(f"postroad topic clear rates.eu --url {broker.api.root}").returncode == 0
+    assert past("rates.>?consumer.retroactive=true", 1) == [1]
+    proves("POL-14")
+
+
+def test_anonymous_clients_have_their_own_permissions_and_user_id_through_a_follower(imported, monkeypatch):
+    monkeypatch.setenv("POSTROAD_USER", "root")
+    monkeypatch.setenv("POSTROAD_PASSWORD", "r")
+    broker = Cluster(lambda words: imported(ANONYMOUS, 'populateJMSXUserID="true"', arguments=words)).followers()[0]
+    jo = Program(broker, user="jo", password="secret")
+    jo.subscribe("/queue/open", selector="JMSXUserID IS NOT NULL")
+    guest = broker.connect()
+    guest.sender("open").send("amqp", user_id=b"jo")
+    Program(broker).send("/queue/open", "stomp", JMSXUserID="jo")
+    jo.do("BEGIN", transaction="t")
+    jo.send("/queue/open", "own", transaction="t")
+    jo.do("COMMIT", transaction="t")
+    assert [jo.receive().headers["JMSXUserID"] for _ in range(3)] == ["anonymous", "anonymous", "jo"]
+    Device(broker.mqtt_port).connect()
+    for attach, queue in ((guest.receiver, "open"), (guest.sender, "closed")):
+        with pytest.raises(Refused):
+            attach(queue)
+    for user in ("jo", "anonymous"):
+        with pytest.raises(ConnectionError):
+            broker.connect(user=user, password="wrong")
+    proves("AU-17")
+
+
+def test_anonymous_access_ends_at_its_listener(imported):
+    def only_at_http(text):
+        line = 'anonymous_user = "anonymous"\n'
+        return text.replace(line, "").replace('protocol = "http"\n', f'protocol = "http"\n{line}')
+
+    broker = imported(ANONYMOUS, edit=only_at_http)
+    with pytest.raises(ConnectionError, match="unauthorized-access"):
+        broker.connect()
+    for login in (None, ("anonymous", "")):
+        assert Tools(broker.http_port, login).http("GET", "/api/v1/queues").status == 401
+    for origin, command in ((broker.api.root, "CONNECTED"), ("http://other.example", "ERROR")):
+        with contextlib.closing(websocket.create_connection(f"ws://127.0.0.1:{broker.http_port}/ws/stomp", 60, origin=origin)) as page:
+            page.send("CONNECT\naccept-version:1.2\n\n\0")
+            assert page.recv().split()[0] == command
+
+
+PROPERTIES, GUEST = "org.apache.activemq.jaas.PropertiesLoginModule", "org.apache.activemq.jaas.GuestLoginModule"
+
+
+@pytest.mark.parametrize(("modules", "users"), [
+    (f"{PROPERTIES} REQUIRED; // }};\r\n", {"stock": []}),
+    (f'{PROPERTIES} required /* baseDir="/x" */ baseDir = "${{own}}";', {"shop": ["apps"]}),
+    (f'{PROPERTIES} required org.apache.activemq.jaas.properties.group="a;b/groups.properties";', {"stock": ["apps"]}),
+    (f'{PROPERTIES} required baseDir="${{unknown}}";', {}),
+    (f'{PROPERTIES} required baseDir="a;b";', {}),
+    (f"{PROPERTIES} required", {}),
+    (f"{PROPERTIES} required; {GUEST} sufficient;", {"stock": []}),
+    (f"{PROPERTIES} sufficient; {GUEST} sufficient org.apache.activemq.jaas.guest.user=stock;", {"stock": [], "anonymous-1": ["guests"]}),
+    (f"{GUEST} sufficient credentialsInvalidate=true; {PROPERTIES} requisite;", {"stock": [], "guest": ["guests"]}),
+    (f"{GUEST} sufficient; {PROPERTIES} requisite;", {"guest": ["guests"]}),
+    (None, {}),
+])
+def test_only_the_named_files_give_users_and_placeholders(make_broker, tmp_path, modules, users):
+    (tmp_path / "a;b").mkdir()
+    files = {
+        "users.properties": "stock=s", "a;b/users.properties": "shop=s", "a;b/groups.properties": "apps=shop,stock",
+        "given": f"own={tmp_path}/a;b", "site.properties": "site=berlin",
+        "activemq.xml": """<beans><bean class="org.springframework.beans.factory.config.PropertyPlaceholderConfigurer">
+          <property name="locations"><value>file:${activemq.conf}/site.properties</value></property></bean>
+          <broker brokerName="${site}"><plugins><jaasAuthenticationPlugin configuration="mq"/></plugins>
+          <transportConnectors><transportConnector uri="tcp://127.0.0.1:61616"/></transportConnectors></broker></beans>""",
+    }
+    for name, text in (files | ({"login.config": f"\ufeffmq {{ {modules} }};"} if modules else {})).items():
+        (tmp_path / name).write_text(text)
+    done = make_broker(start=False).cli("import", "activemq", str(tmp_path / "activemq.xml"), "--properties", str(tmp_path / "given"))
+    config = tomllib.loads(done.stdout)
+    assert {it["name"]: it["groups"] for it in config["user"] if "password_file" not in it} == users
+    assert config["broker"]["name"] == "berlin"
+    assert "site.properties" in done.stderr and "login.config" in done.stderr
+    proves("IMP-9", "NET-1404")
+
+
+def test_a_dead_letter_names_its_queue_as_the_client_wrote_it(imported):
+    program = Program(imported())
+    program.subscribe("/queue/ActiveMQ.DLQ")
+    for name in (f"/queue/{start}{rest}" for start in ("", "$") for rest in ("a/+", "a#", "a b", "ä+@b")):
+        program.subscribe(name, ack="client")
+        program.send(name, "x", persistent="true")
+        delivery = program.receive()
+        program.do("NACK", id=delivery.headers["ack"])
+        assert (delivery.headers["destination"], program.receive().headers["original-destination"]) == (name, name)
