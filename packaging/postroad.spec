@@ -19,7 +19,7 @@ delivers each one exactly once, also to brokers at other sites. Clients use
 AMQP 1.0, MQTT, STOMP or OpenWire.
 
 %install
-cp -a %{_sourcedir}/root/. %{buildroot}
+cp -a %{_sourcedir}/files/. %{buildroot}
 mv %{buildroot}/lib %{buildroot}/usr/lib
 mv %{buildroot}/usr/share/zsh/vendor-completions %{buildroot}/usr/share/zsh/site-functions
 

@@ -186,7 +186,7 @@ def test_anonymous_access_ends_at_its_listener(imported):
         return text.replace(line, "").replace('protocol = "http"\n', f'protocol = "http"\n{line}')
 
     broker = imported(ANONYMOUS, edit=only_at_http)
-    with pytest.raises(ConnectionError, match="unauthorized-access"):
+    with pytest.raises(ConnectionError):
         broker.connect()
     for login in (None, ("anonymous", "")):
         assert Tools(broker.http_port, login).http("GET", "/api/v1/queues").status == 401

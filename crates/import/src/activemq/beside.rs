@@ -10,6 +10,9 @@ use std::collections::BTreeMap;
 
 type Properties = BTreeMap<String, String>;
 
+/// The users and groups without a `login.config`. ActiveMQ may have used others, so these give no passwords.
+const USUAL_FILES: [&str; 2] = ["classpath:users.properties", "classpath:groups.properties"];
+
 /// The settings of the console from ActiveMQ 6.3 on.
 const JETTY_SPRING: &str = "jetty-spring.properties";
 
@@ -39,6 +42,9 @@ impl Beside {
         let domains = self.login_config.as_deref().and_then(jaas::parse).unwrap_or_default();
         let modules = domains.values().flatten().filter(|it| it.is("PropertiesLoginModule"));
         let mut locations: Vec<String> = modules.flat_map(files_of_module).collect();
+        if self.login_config.is_none() {
+            locations.extend(USUAL_FILES.map(str::to_owned));
+        }
         for text in [Some(configuration), self.jetty.as_deref()].into_iter().flatten() {
             // The import reports a syntax error.
             let Ok(wrapped) = xml::wrap(text) else { continue };
@@ -57,7 +63,7 @@ impl Beside {
 
     /// The login modules of a JAAS domain.
     pub(super) fn modules(&self, domain: &str) -> Result<Vec<Module>, &'static str> {
-        let text = self.login_config.as_deref().ok_or("there is no login.config next to this file")?;
+        let text = self.login_config.as_deref().unwrap_or_default();
         let mut domains = jaas::parse(text).ok_or("login.config has a syntax error")?;
         domains.remove(domain).ok_or("login.config does not define this domain")
     }
@@ -126,21 +132,28 @@ impl<'o> Importer<'o> {
 
     /// The users of a JAAS domain, if a `PropertiesLoginModule` alone admits them.
     pub(super) fn users_of_domain(&mut self, element: Element<'_>, domain: &str) -> Option<Vec<User<'o>>> {
-        let modules = self
-            .beside
-            .modules(domain)
-            .inspect_err(|why| self.reading.note(element, Fate::Missing, why))
-            .ok()?;
-        self.reading.note(element, Fate::Taken, "the file 'login.config' was read");
-        let module = jaas::deciding(&modules, "PropertiesLoginModule")?;
-        let [users, groups] = files_of_module(module).map(|location| self.read_file(element, &location));
+        let is_named = self.beside.login_config.is_some();
+        let locations = if is_named {
+            let modules = self
+                .beside
+                .modules(domain)
+                .inspect_err(|why| self.reading.note(element, Fate::Missing, why))
+                .ok()?;
+            self.reading.note(element, Fate::Taken, "the file 'login.config' was read");
+            files_of_module(jaas::deciding(&modules, "PropertiesLoginModule")?)
+        } else {
+            let note = "no password is imported, because there is no login.config next to this file: copy it there, and import again";
+            self.reading.note(element, Fate::Missing, note);
+            USUAL_FILES.map(str::to_owned)
+        };
+        let [users, groups] = locations.map(|location| self.read_file(element, &location));
         let mut memberships = BTreeMap::<&str, Vec<&str>>::new();
         for (group, members) in groups.into_iter().flatten() {
             members.split(',').for_each(|member| memberships.entry(member.trim()).or_default().push(group));
         }
         let users = users?.iter().map(|(name, password)| User {
             name,
-            password,
+            password: if is_named { password } else { "" },
             groups: memberships.remove(name.as_str()).unwrap_or_default(),
         });
         Some(users.collect())

@@ -52,8 +52,7 @@ impl Importer<'_> {
             if is_persistent && has_store { StoreType::Persistent } else { StoreType::Reliable };
         self.channel_base.store_type = self.original.store_type;
         self.original.redelivery.discard_non_persistent = !is_persistent;
-        let note =
-            "mapped to type in [defaults]. For wildcard subscriptions, senders still choose the persistence";
+        let note = "mapped to the default type of queues and channels. For wildcard subscriptions, senders still choose the persistence";
         self.reading.whole(plugin, Fate::Changed, note);
     }
 
