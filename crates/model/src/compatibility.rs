@@ -338,6 +338,12 @@ behaviours! {
         before: "In the ActiveMQ dialect, a message that an AMQP consumer settles as `undeliverable-here` stays in its queue.",
         after: "It becomes a dead letter, as in ActiveMQ. Qpid JMS uses that outcome when `maxRedeliveries` is exceeded.",
     }
+    ClusterWorkload("cluster-workload", V0_6, Scope::CommandLine) {
+        before: "In `postroad mqsc` and PCF, `CLUSTER` only advertises a queue, so each sending broker uses one instance. The MQI \
+            library ignores the `MQOO_BIND_` options.",
+        after: "`CLUSTER`, `DEFBIND`, `CLWLPRTY` and `CLWLUSEQ` set `balance`, so the instances take turns. The `MQOO_BIND_` options \
+            override `DEFBIND`.",
+    }
     AtomicSync("atomic-sync", V0_6, Scope::CommandLine) {
         before: "If `config reload --sync` refuses to delete something, it applies the rest, but deletes no ACL entries.",
         after: "If the check of `config reload --sync` refuses a step, nothing is changed.",
