@@ -101,6 +101,10 @@ pub(super) fn attempted(broker: &mut Broker, line: &str) -> Result<(), Refusal> 
 }
 
 fn one_line(broker: &mut Broker, line: &str, at: &str) -> Done {
+    // A checkpoint stays open across the lines. `check_digest` completes it, and finds any change that it has missed.
+    if broker.drafts {
+        while !broker.engine.advance_draft() {}
+    }
     let words = words(line);
     let mut words = words.iter().map(String::as_str);
     let verb = words.next().unwrap_or_default();
@@ -347,6 +351,7 @@ fn consume(broker: &mut Broker, rest: &[&str]) -> Done {
         browse_after: None,
         fails_if_paused: false,
         skips_retained: false,
+        is_retroactive: false,
         source,
         selector: option(rest, "selector").map(str::to_owned),
         no_local: rest.contains(&"no_local"),

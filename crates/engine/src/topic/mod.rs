@@ -8,6 +8,7 @@ pub(crate) mod distant;
 pub(crate) mod echo;
 pub(crate) mod figures;
 pub(crate) mod heir;
+mod history;
 pub(crate) mod kept;
 pub(crate) mod look;
 pub(crate) mod mark;
@@ -26,6 +27,7 @@ pub(crate) mod virtual_topic;
 
 use crate::topic::abroad::Abroad;
 use postroad_model::id::{EventId, StoreKey};
+use postroad_store::checkpoint::Sink;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -50,6 +52,8 @@ pub(crate) struct Topics {
     pub(crate) objects: BTreeMap<String, String>,
     /// The retained publication of each topic.
     kept: BTreeMap<Arc<str>, EventId>,
+    /// The earlier ones.
+    history: history::History,
     /// The latest figures of `$SYS`, by their topics.
     figures: BTreeMap<Arc<str>, String>,
     /// Bytes of memory for what clients made: retained publications, and filters of subscriptions.
@@ -78,8 +82,8 @@ pub(crate) struct Topics {
 
 impl Topics {
     /// The durable part that no store holds, for a checkpoint.
-    pub(crate) fn visit(&self, visit: &mut dyn FnMut(postroad_record::Record)) {
-        self.distant.visit(visit);
-        self.network.visit(visit);
+    pub(crate) fn visit(&self, sink: &mut Sink<'_>) {
+        self.distant.visit(sink);
+        self.network.visit(sink);
     }
 }

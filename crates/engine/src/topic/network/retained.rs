@@ -19,6 +19,7 @@ use postroad_model::message::Message;
 use postroad_model::refusal::Refusal;
 use postroad_network::{Key, Network, Retains};
 use postroad_record::{Extra, Record, Removal, StoredEvent};
+use postroad_store::checkpoint::{Sink, TrackedMap};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -51,7 +52,7 @@ pub(crate) struct Exchange {
     revision: u32,
     /// The stamp and the number of each removal, and the topics in the order of these numbers.
     removed: BTreeMap<Arc<str>, (Stamp, u64)>,
-    order: BTreeMap<u64, Arc<str>>,
+    order: TrackedMap<u64, Arc<str>>,
     removals: u64,
     told: BTreeMap<String, Told>,
     /// The log has told that there was no room for a retained publication.
@@ -97,10 +98,10 @@ impl Exchange {
         }
     }
 
-    pub(super) fn visit(&self, visit: &mut dyn FnMut(Record)) {
-        for topic in self.order.values() {
+    pub(super) fn visit(&self, sink: &mut Sink<'_>) {
+        sink.each(&self.order, |_, topic, visit| {
             visit(Record::RetainedRemoved { topic: topic.to_string(), stamp: Some(self.removed[topic].0) });
-        }
+        });
     }
 }
 
@@ -196,7 +197,7 @@ pub(crate) fn remove_before(broker: &mut Broker, topic: &str, time: WallMs) {
 pub(crate) fn remove(broker: &mut Broker, topic: &str, stamp: Stamp) {
     let state = &broker.storage.state;
     if let Some((log, id)) = state.fanout.retained.zip(state.topics.kept.get(topic).copied()) {
-        broker.take_out(log, &[id], Removal::Replaced);
+        crate::topic::history::take_out(broker, log, &[id], Removal::Replaced);
     }
     note_change(&mut broker.storage, topic, Some(stamp));
 }
