@@ -69,7 +69,9 @@ fn uid(number: u64) -> StoreUid {
 
 #[test]
 fn message_ids() {
-    check_script("queue q publisher_dedupe=message-id", 150, "publish q m{id=@#}");
+    // Stored events carry their ids too, and a page of 512 events is never split.
+    let setup = "queue q publisher_dedupe=message-id\nconsume A q presettled credit=100000";
+    check_script(setup, 150, "publish q m{id=@#}");
 }
 
 #[test]
