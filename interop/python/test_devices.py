@@ -13,6 +13,7 @@ import time
 import pytest
 
 from harness import Refused, eventually, proves
+from harness.launcher import IS_CLUSTER
 from harness.mqtt import Device
 
 # 15,000 take minutes with a debug build, most of it to make their users.
@@ -201,7 +202,8 @@ def test_a_ping_is_answered_before_the_backlog_of_a_slow_client(broker, size):
         # Each message has 6 bytes besides its payload.
         got = read(slow, count * (size + 6) + 2)
         before = got.index(b"\xd0\0")
-        assert before % (size + 6) == 0 and before < 300_000
+        # A follower adds a second connection with its buffers.
+        assert before % (size + 6) == 0 and before < 300_000 * (2 if IS_CLUSTER else 1)
         assert len(got) == count * (size + 6) + 2
         device.leave()
 
