@@ -14,11 +14,12 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use postroad_api::{Refused, Reload};
 use postroad_cluster::MemberId;
-use postroad_config::Config;
+use postroad_config::{Config, OauthSettings};
 use postroad_model::id::BrokerId;
 use postroad_model::refusal::Code;
+use postroad_model::settings::BrokerSettings;
 use serde::{Deserialize, Serialize};
-use serde_json::json;
+use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
@@ -31,6 +32,15 @@ const APPLY_WITHIN: Duration = Duration::from_secs(10);
 /// Members before 0.6 digest no larger `max_message_size`. The whole value is the part [`SIZE`], which they lack.
 const DIGESTED_SIZE: u64 = 16 << 20;
 const SIZE: &str = "max_message_size";
+/// The settings that 0.5 lacks. They are digested only if they differ from their defaults, so that an upgrade changes no fingerprint.
+const NEWER_SETTINGS: [&str; 6] = [
+    "accept_id_tokens",
+    "audience_claim",
+    "discovery_token_file",
+    "pools",
+    "populate_user_id",
+    "retain_count",
+];
 
 /// A digest of each part of a file that the members share, by the part's name. Empty for a member without a file.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -51,13 +61,18 @@ impl Fingerprint {
             users.insert(&user.name, json!([password, user.certificate, user.groups, user.speaks_for()]));
         }
         let has_secrets = !users.is_empty() || config.has_company_logins();
-        let logins = json!([users, Providers::read(config)?]).to_string();
+        let mut providers = json!(Providers::read(config)?);
+        if let Some(oauth) = providers.pointer_mut("/oauth/settings") {
+            *oauth = without_newer_defaults::<OauthSettings>(oauth.take());
+        }
+        let logins = json!([users, providers]).to_string();
 
         let written = config.definitions.iter().map(|defined| &defined.written);
         let definitions: BTreeMap<_, _> = written.map(|it| (it.noun.named(&it.name), &it.settings)).collect();
         let mut broker = super::common::shared(config, "");
         let size = broker.max_message_size;
         broker.max_message_size = size.min(DIGESTED_SIZE);
+        let broker = without_newer_defaults::<BrokerSettings>(json!(broker));
         let cluster = json!([config.cluster.replication, config.cluster.on_standby_loss]);
         let settings = json!([broker, config.broker.defaults, config.dead_letters, cluster]);
         let digest = |text: String| STANDARD.encode(digest::digest(&digest::SHA256, text.as_bytes()));
@@ -90,6 +105,14 @@ impl Fingerprint {
             self.0.iter().filter(|(part, digest)| other.0.get(*part).is_some_and(|it| it != *digest));
         differing.map(|(part, _)| part.clone()).collect()
     }
+}
+
+fn without_newer_defaults<S: Default + Serialize>(mut settings: Value) -> Value {
+    let defaults = json!(S::default());
+    if let Value::Object(members) = &mut settings {
+        members.retain(|name, value| !NEWER_SETTINGS.contains(&name.as_str()) || *value != defaults[name]);
+    }
+    settings
 }
 
 /// The digest of a text with secrets. It is stored, so guessing a password from it must be as slow as from a stored hash.
@@ -206,5 +229,23 @@ impl MemberGate {
             AppliedFile { is_known: true, fingerprint, overruled, refused: outcome.refused.clone() };
         let amended = self.amend(Amendment::File(applied)).await;
         amended.ok_or_else(|| "the members have not confirmed the new configuration: reload again".to_owned())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn digested<S: Default + Serialize>(settings: S) -> usize {
+        without_newer_defaults::<S>(json!(settings)).as_object().unwrap().len()
+    }
+
+    /// A new setting belongs into `NEWER_SETTINGS`.
+    #[test]
+    fn only_the_settings_of_0_5_are_digested_at_their_defaults() {
+        assert_eq!(digested(BrokerSettings::default()), 46);
+        assert_eq!(digested(OauthSettings::default()), 10);
+        assert_eq!(digested(postroad_config::LdapSettings::default()), 13);
+        assert_eq!(digested(BrokerSettings { retain_count: 2, ..BrokerSettings::default() }), 47);
     }
 }
