@@ -3,6 +3,7 @@
 
 use super::{Group, MESSAGE};
 use crate::entry::{Entry, Position};
+use crate::health::STALL_MS;
 use crate::members::MemberId;
 use crate::packet::{Sent, Text};
 use crate::past::Past;
@@ -77,6 +78,11 @@ impl Group {
         }
     }
 
+    /// Whether a member gets its entries from the journal.
+    pub(super) fn is_backfilled(&self, member: MemberId) -> bool {
+        self.backfills.contains_key(&member) && self.matched(member) < self.node.store().at().index
+    }
+
     fn tell_to_fetch(&mut self, member: MemberId) {
         self.told_to_fetch.insert(member, self.term());
         self.write(member, Text::Behind { term: self.term(), kept: self.node.store().at().index });
@@ -119,8 +125,13 @@ impl Group {
             Some(&Backfill::Unavailable(after)) if after == common => return false,
             None | Some(Backfill::Unavailable(_)) => true,
             Some(Backfill::Due(_) | Backfill::Reading) => false,
-            // Its disk must have the batch before, so that it holds at most two in memory.
-            Some(&Backfill::Sent { after, last, .. }) if common >= last => self.matched(member) >= after,
+            // It has fetched a snapshot since.
+            Some(&Backfill::Sent { last, .. }) if common > last => true,
+            // Its disk must have the batch before, so that it holds at most two in memory. The acknowledgement may be lost.
+            Some(&Backfill::Sent { after, last, at }) if common == last => {
+                let is_writing = self.health_of(member).is_some_and(|health| health.wait_ms > 0);
+                self.matched(member) >= after || (self.now >= at + STALL_MS && !is_writing)
+            }
             // Packets keep their order, so the batch is lost if a later one was answered.
             Some(&Backfill::Sent { at, .. }) => self.has_answered_since(member, at),
         };

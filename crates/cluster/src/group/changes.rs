@@ -167,10 +167,13 @@ impl Group {
         lacks_majority || lacks_standby
     }
 
-    /// Whether another member responds, and reports a full disk.
+    /// Whether another member responds, and reports a full disk. One that is far behind gains nothing from refusing publishers.
     #[must_use]
     pub fn has_full_member(&self) -> bool {
-        self.members.addresses.keys().any(|id| self.has_full_disk(*id) && self.is_reached(*id))
+        self.members
+            .addresses
+            .keys()
+            .any(|id| self.has_full_disk(*id) && self.is_reached(*id) && !self.is_backfilled(*id))
     }
 
     /// The fewest bytes that a responding member with a full disk can still write.
