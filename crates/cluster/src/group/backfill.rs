@@ -118,6 +118,12 @@ impl Group {
         self.transfer.is_some_and(|transfer| self.now < transfer.until)
     }
 
+    /// Whether a member is catching up, from the journal or from a snapshot.
+    #[must_use]
+    pub fn has_catch_up(&self) -> bool {
+        self.has_transfer() || self.backfills.keys().any(|id| self.is_reached(*id) && self.is_backfilled(*id))
+    }
+
     /// Plans the next batch of a member whose log agrees with this one up to `common`. False if it must fetch the state instead.
     fn plan_backfill(&mut self, member: MemberId, common: u64) -> bool {
         let Some(term) = self.past.term_of(common).filter(|_| common < self.safe()) else { return false };

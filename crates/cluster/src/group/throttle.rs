@@ -99,9 +99,7 @@ impl Group {
     /// Ends the throttling when a member has caught up, or has stopped trying.
     pub(super) fn review_throttle(&mut self) {
         let Some(mut throttle) = self.throttle.take() else { return };
-        let is_trying = self.has_transfer()
-            || self.backfills.keys().any(|id| self.is_reached(*id) && self.is_backfilled(*id));
-        if self.is_leader() && is_trying && self.members_behind() >= throttle.behind {
+        if self.is_leader() && self.has_catch_up() && self.members_behind() >= throttle.behind {
             while throttle.delayed.pop_front_if(|(_, due)| *due <= self.now * MICROS_PER_MS).is_some() {}
             self.throttle = Some(throttle);
         }

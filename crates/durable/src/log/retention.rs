@@ -1,6 +1,7 @@
 //! Segments that this member needs no more, and keeps for others: for members that catch up from disk, and for snapshots in transit.
 //!
-//! The first kind takes at most half of the space that would otherwise be free. Both kinds are freed when publishers need the space.
+//! The first kind takes at most half of the space that would otherwise be free, and three quarters during a catch-up.
+//! Both kinds are freed when publishers need the space.
 
 use super::Log;
 use postroad_cluster::Group;
@@ -46,6 +47,7 @@ pub(crate) struct Retention {
     /// The first segment with an entry that some member lacks; `None` if all have everything.
     needed_from: Option<u64>,
     has_transfer: bool,
+    has_catch_up: bool,
     holds: Vec<Weak<Hold>>,
     has_revoked: bool,
 }
@@ -68,6 +70,7 @@ impl Retention {
         let start = self.starts.front().filter(|(first, _)| *first <= needed);
         self.needed_from = (needed <= group.last()).then(|| start.map_or(0, |(_, segment)| *segment));
         self.has_transfer = group.has_transfer();
+        self.has_catch_up = group.has_catch_up();
     }
 
     /// The number of segments that are kept.
@@ -90,8 +93,10 @@ impl Retention {
     fn release(&mut self, headroom: Option<u64>, is_full: bool) -> Vec<u64> {
         let holds: Vec<_> = self.holds.iter().filter_map(Weak::upgrade).collect();
         let mut bytes: u64 = self.kept.values().sum();
-        let half = headroom.map_or(u64::MAX, |free| (free + bytes).saturating_sub(self.limits.keep_free) / 2);
-        let most = if self.has_transfer { half } else { half.min(self.limits.most) };
+        let quarters = if self.has_catch_up { 3 } else { 2 };
+        let share = headroom
+            .map_or(u64::MAX, |free| (free + bytes).saturating_sub(self.limits.keep_free) / 4 * quarters);
+        let most = if self.has_transfer { share } else { share.min(self.limits.most) };
         let released = self.kept.extract_if(.., |number, size| {
             let mut holders = holds.iter().filter(|hold| hold.segments.contains(number));
             if is_full {
