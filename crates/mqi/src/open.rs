@@ -66,7 +66,7 @@ pub(crate) struct Object {
     pub(crate) name: String,
     pub(crate) address: String,
     /// Whether `ObjectQMgrName` is the connected broker.
-    names_own_broker: bool,
+    pub(crate) names_own_broker: bool,
     /// The queue and its broker, behind aliases and remote queues.
     pub(crate) resolved: (String, String),
     pub(crate) output: Option<Sender>,
