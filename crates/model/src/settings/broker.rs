@@ -163,6 +163,10 @@ pub struct BrokerSettings {
     pub virtual_topics: Vec<super::VirtualTopicRule>,
     /// Patterns of the topics on which each publication is retained.
     pub retain_topics: Vec<String>,
+    /// Publications that are retained on each of those topics, for retroactive consumers.
+    pub retain_count: u16,
+    /// Whether the `user-id` of a client's message is set to its sender's user.
+    pub populate_user_id: bool,
     /// Links that a message may cross at most, whatever the links themselves allow (ARR-6).
     pub max_hops: u8,
     /// Queues that the broker makes at most for messages which only pass through it. Messages for further ones wait at the neighbour.
@@ -187,6 +191,8 @@ pub struct BrokerSettings {
     pub delete_unused_queues: Vec<String>,
     /// Whether a name that means nothing here leads to a queue that another broker advertises (RES-L7).
     pub use_advertised: bool,
+    /// The pools whose advertised instances this broker uses. Empty: all (RES-L15).
+    pub pools: Vec<String>,
     /// Whether a sender to `QUEUE@BROKER` needs permission for the transmission queue, and not for the queue's name (AU-11).
     pub xmitq_permissions: bool,
     /// Bytes of all messages from which on clients can't add any to the disk; 0: no limit (LIM-1).
@@ -280,6 +286,8 @@ impl Default for BrokerSettings {
             has_virtual_topics: true,
             virtual_topics: Vec::new(),
             retain_topics: Vec::new(),
+            retain_count: 1,
+            populate_user_id: false,
             max_hops: 16,
             max_transit_queues: 10_000,
             changes: Changes::default(),
@@ -292,6 +300,7 @@ impl Default for BrokerSettings {
             delete_unused_after: 3_600_000,
             delete_unused_queues: Vec::new(),
             use_advertised: false,
+            pools: Vec::new(),
             xmitq_permissions: false,
             max_stored: 0,
             max_pending: 0,
