@@ -114,8 +114,13 @@ def test_the_advice_for_other_expiring_dead_letters(imported, element):
     broker = imported(policies(strategy(">", f'<{element} expiration="1"/>')))
     poison(broker, "q")
     eventually(lambda: ["DLQ" in name for name in backlog(broker)], [True])
+    (letters,) = backlog(broker)
+    with broker.connect() as client:
+        client.receiver(letters).accept(1)
+    eventually(lambda: backlog(broker), {})
     done = broker.shell(re.search(r"'(postroad queue alter .*?)'", broker.report)[1].replace("NAME", "q") + f" --url {broker.api.root}")
     assert done.returncode == 0, done.stderr
+    poison(broker, "q")
     eventually(lambda: backlog(broker), {})
 
 
