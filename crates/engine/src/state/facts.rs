@@ -2,6 +2,7 @@
 //!
 //! All three name every kind, so a new kind does not compile until each handles it.
 
+use crate::link::routing::advertise;
 use crate::manage::configure;
 use crate::state::State;
 use crate::storage::Storage;
@@ -9,9 +10,10 @@ use crate::topic::mq;
 use postroad_model::definition::Noun;
 use postroad_model::id::{BrokerId, EventId, ObjectKey};
 use postroad_record::{
-    ClockSteps, Delegation, Fact, FactKey, FileSettings, Leftover, Place, RawFact, RedeliveryDelay,
-    ResendBatch, StoredCompatibility, SubscriptionGeneration, UserIdentity,
+    ClockSteps, Delegation, Fact, FactKey, FileSettings, KnownInstance, Leftover, Place, RawFact, Record,
+    RedeliveryDelay, ResendBatch, StoredCompatibility, SubscriptionGeneration, UserIdentity,
 };
+use postroad_store::checkpoint::{Sink, TrackedMap};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
@@ -26,6 +28,7 @@ pub(crate) struct Facts {
     pub(crate) file_users: Vec<String>,
     pub(crate) disowned: BTreeMap<String, SubscriptionGeneration>,
     pub(crate) resends: BTreeMap<Arc<str>, Vec<ResendBatch>>,
+    pub(crate) instances: BTreeMap<String, Vec<KnownInstance>>,
     pub(crate) refused_peers: BTreeMap<String, String>,
     pub(crate) replaced: BTreeSet<BrokerId>,
     pub(crate) is_rebuilt: bool,
@@ -33,7 +36,7 @@ pub(crate) struct Facts {
     pub(crate) hub_filters: BTreeSet<(BrokerId, String)>,
     pub(crate) delegation: Option<Delegation>,
     pub(crate) resolved_homes: BTreeSet<String>,
-    pub(crate) delays: BTreeMap<(Place, EventId), RedeliveryDelay>,
+    pub(crate) delays: TrackedMap<(Place, EventId), RedeliveryDelay>,
     pub(crate) identities: BTreeMap<String, UserIdentity>,
     pub(crate) leftovers: BTreeMap<ObjectKey, Leftover>,
     pub(crate) missed: BTreeMap<(ObjectKey, String), Range<EventId>>,
@@ -61,6 +64,10 @@ impl Storage {
             Fact::Resends { queue, batches } => {
                 put(&mut facts.resends, queue.into(), (!batches.is_empty()).then_some(batches));
             }
+            Fact::Advertised { name, settings } => advertise::apply(&mut self.state, &name, settings),
+            Fact::Instances { name, instances } => {
+                put(&mut facts.instances, name, (!instances.is_empty()).then_some(instances));
+            }
             Fact::RefusedPeer { link, peer } => put(&mut facts.refused_peers, link, peer),
             Fact::Replaced { broker, holds } => include(&mut facts.replaced, broker, holds),
             Fact::Rebuilt(holds) => facts.is_rebuilt = holds,
@@ -74,7 +81,10 @@ impl Storage {
             Fact::Leftover { object, leftover } => put(&mut facts.leftovers, object, leftover),
             Fact::Missed { object, filter, range } => put(&mut facts.missed, (object, filter), range),
             Fact::MqiAttributes(attributes) => mq::attributes::apply(self, attributes),
-            Fact::Delayed { place, event, delay } => put(&mut facts.delays, (place, event), delay),
+            Fact::Delayed { place, event, delay: Some(delay) } => {
+                _ = facts.delays.insert((place, event), delay);
+            }
+            Fact::Delayed { place, event, delay: None } => _ = facts.delays.remove(&(place, event)),
             Fact::Unknown(raw) => {
                 if let Some(removal) = raw.removal() {
                     self.apply_fact(removal);
@@ -86,17 +96,26 @@ impl Storage {
 
     /// After a salvage: drops the facts about lost things. `lost_state` says that a part of a checkpoint is lost.
     pub(super) fn salvage_facts(&mut self, lost_state: bool) {
-        std::mem::take(&mut self.state.facts).visit(&mut |fact| {
-            if survives_salvage(&self.state, &fact, lost_state) {
-                self.apply_fact(fact);
+        std::mem::take(&mut self.state.facts).visit(&mut Sink::direct(&mut |record| {
+            if let Record::Fact(fact) = record
+                && survives_salvage(&self.state, &fact, lost_state)
+            {
+                self.apply_fact(*fact);
             }
-        });
+        }));
     }
 }
 
 impl Facts {
     /// Visits the facts of a checkpoint. MQI attributes are written with their definitions.
-    pub(super) fn visit(&self, visit: &mut dyn FnMut(Fact)) {
+    pub(super) fn visit(&self, sink: &mut Sink<'_>) {
+        sink.few(|visit| self.visit_except_delays(&mut |fact| visit(fact.into())));
+        sink.each(&self.delays, |&(place, event), &delay, visit| {
+            visit(Fact::Delayed { place, event, delay: Some(delay) }.into());
+        });
+    }
+
+    fn visit_except_delays(&self, visit: &mut dyn FnMut(Fact)) {
         let Self {
             configured,
             compatibility,
@@ -104,6 +123,7 @@ impl Facts {
             file_users,
             disowned,
             resends,
+            instances,
             refused_peers,
             replaced,
             is_rebuilt,
@@ -111,7 +131,7 @@ impl Facts {
             hub_filters,
             delegation,
             resolved_homes,
-            delays,
+            delays: _,
             identities,
             leftovers,
             missed,
@@ -134,6 +154,9 @@ impl Facts {
         for (queue, batches) in resends {
             visit(Fact::Resends { queue: queue.to_string(), batches: batches.clone() });
         }
+        for (name, instances) in instances {
+            visit(Fact::Instances { name: name.clone(), instances: instances.clone() });
+        }
         for (link, peer) in refused_peers {
             visit(Fact::RefusedPeer { link: link.clone(), peer: Some(peer.clone()) });
         }
@@ -148,9 +171,6 @@ impl Facts {
         }
         for subscription in resolved_homes {
             visit(Fact::HomeResolved { subscription: subscription.clone(), holds: true });
-        }
-        for (&(place, event), &delay) in delays {
-            visit(Fact::Delayed { place, event, delay: Some(delay) });
         }
         for (principal, identity) in identities {
             visit(Fact::UserIdentity { principal: principal.clone(), identity: Some(identity.clone()) });
@@ -200,6 +220,8 @@ fn survives_salvage(state: &State, fact: &Fact, lost_state: bool) -> bool {
         | Fact::HubFilter { .. }
         | Fact::HomeResolved { .. }
         | Fact::MqiAttributes(_)
+        | Fact::Advertised { .. }
+        | Fact::Instances { .. }
         | Fact::Delayed { .. }
         | Fact::Unknown(_) => true,
     }

@@ -7,6 +7,7 @@ use crate::broker::Broker;
 use crate::command::ConnId;
 use crate::ingest::event::Facts;
 use crate::link::roster;
+use crate::link::routing::switch_off::Switch;
 use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;
@@ -18,6 +19,7 @@ use postroad_model::message::Message;
 use postroad_model::refusal::Refusal;
 use postroad_network::{Key, Network, Retains};
 use postroad_record::{Extra, Record, Removal, StoredEvent};
+use postroad_store::checkpoint::{Sink, TrackedMap};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -50,7 +52,7 @@ pub(crate) struct Exchange {
     revision: u32,
     /// The stamp and the number of each removal, and the topics in the order of these numbers.
     removed: BTreeMap<Arc<str>, (Stamp, u64)>,
-    order: BTreeMap<u64, Arc<str>>,
+    order: TrackedMap<u64, Arc<str>>,
     removals: u64,
     told: BTreeMap<String, Told>,
     /// The log has told that there was no room for a retained publication.
@@ -96,10 +98,10 @@ impl Exchange {
         }
     }
 
-    pub(super) fn visit(&self, visit: &mut dyn FnMut(Record)) {
-        for topic in self.order.values() {
+    pub(super) fn visit(&self, sink: &mut Sink<'_>) {
+        sink.each(&self.order, |_, topic, visit| {
             visit(Record::RetainedRemoved { topic: topic.to_string(), stamp: Some(self.removed[topic].0) });
-        }
+        });
     }
 }
 
@@ -297,9 +299,13 @@ fn give_some(broker: &mut Broker, neighbour: &str, told: &mut Told) -> bool {
 
 fn give(broker: &mut Broker, neighbour: &str, topic: &str, path: Vec<StoreUid>, event: Option<&StoredEvent>) {
     let state = &mut broker.storage.state;
-    // A leaf relays nothing.
-    let is_relayed = state.links.is_leaf() && path[0].0[8..] != state.broker_id[8..];
-    if is_relayed || !is_shared(state, topic) || !abroad::lets_topic_pass(state, neighbour, topic) {
+    let stays = if path[0].0[8..] == state.broker_id[8..] {
+        state.channels.get(topic).is_some_and(|key| Switch::Send.is_off(state, &state.stores[*key]))
+    } else {
+        // A leaf relays nothing.
+        state.links.is_leaf()
+    };
+    if stays || !is_shared(state, topic) || !abroad::lets_topic_pass(state, neighbour, topic) {
         return;
     }
     let extra = Extra { topic: Some(state.topics.abroad.outward(topic)), path, ..Extra::default() };
