@@ -678,7 +678,7 @@ def is_available(row):
     """Release 0.2 has no OpenWire, no dialect, no queue wildcards, and no network subscriptions."""
     is_newer = row.startswith(("openwire-", "network-wildcards", "stomp-nack", "roaming-", "subscription-start", "wildcard-needs"))
     is_newer |= row in ("activemq-headers", "stomp-abort-keeps", "literal-names", "dead-letter-wildcards")
-    if row in ("audit-resources", "mqsc-defaults") and "POSTROAD_BEFORE" in os.environ:
+    if row in ("audit-resources", "mqsc-defaults", "cluster-workload") and "POSTROAD_BEFORE" in os.environ:
         return BEFORE_VERSION >= "0.4"
     return not (is_newer and "POSTROAD_BEFORE" in os.environ and BEFORE_VERSION == "0.2")
 
@@ -687,7 +687,7 @@ def variants(row):
     """`postroad mqsc` needs `compatibility` 0.4."""
     if "POSTROAD_BEFORE" in os.environ:
         return ["released", "upgraded"]
-    return ["0.4", "0.5", "0.6"] if row == "mqsc-defaults" else ["0.2", "0.3", "0.4", "0.5", "0.6"]
+    return ["0.4", "0.5", "0.6"] if row in ("mqsc-defaults", "cluster-workload") else ["0.2", "0.3", "0.4", "0.5", "0.6"]
 
 
 @pytest.mark.parametrize(

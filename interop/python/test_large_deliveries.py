@@ -69,7 +69,8 @@ def check_turns(leader, entrance, subscribe):
         # The first client never reads.
         with concurrent.futures.ThreadPoolExecutor(CONSUMERS) as pool:
             list(pool.map(read_message, clients[1:]))
-        eventually(lambda: counted() <= 1, True)
+        # The unacknowledged publication is in memory too, once for all subscribers.
+        eventually(lambda: counted() <= (2 if is_topic else 1), True)
     eventually(counted, 0)
 
 
