@@ -189,7 +189,7 @@ impl Explanation {
             )?;
             match self.choice.as_ref().filter(|it| it.broker == instance.broker && self.result.is_ok()) {
                 Some(Choice { bind: Some(bind), .. }) => {
-                    writeln!(out, ", chosen for the next {}", bind.as_str())?
+                    writeln!(out, ", chosen for the next {}", bind.as_str())?;
                 }
                 Some(_) => writeln!(out, ", chosen")?,
                 None => writeln!(out)?,

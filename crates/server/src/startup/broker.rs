@@ -12,6 +12,7 @@ use crate::cluster::{Amendment, Common, Fingerprint, LeaderTasks, MemberGate};
 use crate::engine_loop::loader::Loader;
 use crate::engine_loop::{EngineLoop, EngineLoopError, Helpers};
 use crate::handoff::admin::{AdminError, AdminHandle, ReloadCall, ReloadFlags};
+use crate::handoff::mailbox::EffectSender;
 use crate::handoff::{EngineHandle, Input};
 use crate::http::{Backups, Forks, Founder, Limits, Origin, Places, Reach, ServerInfo};
 use crate::observe::Observer;
@@ -29,7 +30,7 @@ use crate::tools::Tools;
 use crate::{EngineThread, ServeError};
 use postroad_api::Reload;
 use postroad_config::{Config, Listener, Protocol, StorageSettings};
-use postroad_durable::{Dial, Reading, Setup};
+use postroad_durable::{Dial, DurableEngine, Reading, Setup};
 use postroad_engine::RemoteRequest;
 use postroad_journal::{Event, Options, Recovered};
 use postroad_model::compatibility::{Behaviour, Compatibility};
@@ -86,6 +87,33 @@ pub(crate) struct Leading {
     pub(crate) gate: MemberGate,
     /// The cluster's users, in place of those of this member's file.
     pub(crate) users: Users,
+}
+
+/// The definitions and users with which a broker begins to serve, and its part in a cluster.
+struct Defined {
+    applied: Reload,
+    logins: Logins,
+    identities: Arc<Mutex<Identities>>,
+    leader: Option<LeaderTasks>,
+    gate: Option<MemberGate>,
+}
+
+impl Defined {
+    /// Applies the file of a single broker. The definitions of a cluster were made once for all members.
+    fn of(
+        engine: &mut DurableEngine<EffectSender>,
+        config: &Config,
+        leading: Option<Leading>,
+        clock: Clock,
+    ) -> Result<Self, ServeError> {
+        let mut identities = Identities::new(config.data_dir.clone());
+        let (applied, users, leader, gate) = match leading {
+            Some(Leading { leader, gate, users }) => (gate.last_reload(), users, Some(leader), Some(gate)),
+            None => (define(engine, config, &mut identities, clock.now())?, Users::read(config)?, None, None),
+        };
+        let logins = Logins::new(config.security.mode, users);
+        Ok(Self { applied, logins, identities: Arc::new(Mutex::new(identities)), leader, gate })
+    }
 }
 
 /// The setup with which a start reads the journal.
@@ -160,14 +188,8 @@ impl Broker {
         Begun { storage, journal, clock, bound, leading, founder }: Begun,
     ) -> Result<Self, ServeError> {
         let Storage { mut engine, writer, reader, recovered } = storage;
-        let mut identities = Identities::new(config.data_dir.clone());
-        // The definitions of a cluster were made once for all members.
-        let (applied, users, leader, gate) = match leading {
-            Some(Leading { leader, gate, users }) => (gate.last_reload(), users, Some(leader), Some(gate)),
-            None => {
-                (define(&mut engine, config, &mut identities, clock.now())?, Users::read(config)?, None, None)
-            }
-        };
+        let Defined { applied, logins, identities, leader, gate } =
+            Defined::of(&mut engine, config, leading, clock)?;
         let made = prepare(&mut engine, config, clock.now())?;
         let certificates = Certificates::watched(&config.tls)?;
         let bound = bound.map_or_else(|| bind_all(config), Ok)?;
@@ -178,8 +200,7 @@ impl Broker {
         let (admin, reloads) = AdminHandle::new(admin).with_reloads();
         let in_effect = super::compatibility::in_effect(config, compatibility);
         admin.read_file(&in_effect, &applied);
-        let logins =
-            Logins::new(config.security.mode, users).with_engine(admin.clone(), config.proxy.clone());
+        let logins = logins.with_engine(admin.clone(), config.proxy.clone());
         let (audit, audit_writer) = Audit::new(config, compatibility);
         logins.know(made);
         certificates.guard(logins.clone());
@@ -211,11 +232,9 @@ impl Broker {
         let engine_task = EngineLoop::new(engine, writer, helpers, clock, inbox, admin_inbox, journal);
         let engine_task = engine_task.with_members(leader);
         let (report, ended) = oneshot::channel();
-        let identities = Arc::new(Mutex::new(identities));
-        let operators = (
-            Operators { admin: admin.clone(), info, asked, applied, identities: Arc::clone(&identities) },
-            audit_writer,
-        );
+        let operators =
+            Operators { admin: admin.clone(), info, asked, applied, identities: Arc::clone(&identities) };
+        let operators = (operators, audit_writer);
         let threads =
             spawn_threads(config, engine_thread, bound, engine_task, (reactor, dials), operators, report)?;
         tracing::info!(broker = %config.broker.name, %compatibility, frames = recovered.frames, took_ms = clock.mono(), "started");
