@@ -117,7 +117,7 @@ if BEFORE_VERSION == "0.5":
         assert (depth - producer.confirmed, c.leader().depth("bulk", "queues")) in ((0, 140), (1, 140))
         assert [int(body.strip()) for body in c.leader().connect().receiver("q").accept(depth)] == list(range(depth))
 
-    def test_a_reload_after_the_upgrade_lifts_the_size_limit(make_broker):
+    def test_a_reload_and_a_new_leader_lift_the_size_limit(make_broker):
         def make_member(words):
             member = make_broker(arguments=words, start=False)
             member.program = BEFORE
@@ -135,6 +135,8 @@ if BEFORE_VERSION == "0.5":
             member.start()
             c.await_whole()
         assert c.leader().cli("config", "reload").returncode == 0
+        c.hand_over(c.followers()[0])
+        c.await_whole()
         assert (send(), c.leader().depth("q", "queues")) == (0, 1)
 
 
