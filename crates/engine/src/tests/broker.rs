@@ -135,8 +135,8 @@ pub(super) struct Broker {
     /// Each store rests as soon as it can. Nothing that can be seen may change by it.
     pub rests: bool,
     until_rest: usize,
-    /// Scripts run while a checkpoint is being encoded.
-    pub drafts: bool,
+    /// The number of further script lines before which a checkpoint is brought up to date. It then stays open.
+    pub drafts: u32,
     /// Operators do not wait for answers, so that nothing is synced for them.
     pub hasty: bool,
     /// Messages with this text can't be read back.
@@ -201,7 +201,7 @@ impl Broker {
             pieces: 1,
             rests: true,
             until_rest: 0,
-            drafts: true,
+            drafts: 100,
             hasty: false,
             damaged: None,
             slow: false,

@@ -10,7 +10,7 @@ use postroad_record::{KnownOrigins, Record, StoredEvent};
 
 fn broker_with(script: &str) -> Broker {
     let mut broker = Broker::with(BrokerSettings { client_memory: 1 << 30, ..Broker::settings() });
-    broker.drafts = false;
+    broker.drafts = 0;
     broker.rests = false;
     run_lines(&mut broker, script);
     broker

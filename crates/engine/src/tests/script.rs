@@ -102,7 +102,8 @@ pub(super) fn attempted(broker: &mut Broker, line: &str) -> Result<(), Refusal> 
 
 fn one_line(broker: &mut Broker, line: &str, at: &str) -> Done {
     // A checkpoint stays open across the lines. `check_digest` completes it, and finds any change that it has missed.
-    if broker.drafts {
+    if broker.drafts > 0 {
+        broker.drafts -= 1;
         while !broker.engine.advance_draft() {}
     }
     let words = words(line);
