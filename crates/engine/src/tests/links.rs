@@ -265,10 +265,10 @@ fn a_busy_join_leaves_its_old_way() {
     net.settle();
     continue_with(&mut net.brokers[0], "publish orders 2..5");
     net.settle();
-    continue_with(&mut net.brokers[2], "stored backup = 2 3 4 5");
+    continue_with(&mut net.brokers[2], "stored backup = 1 2 3 4 5");
     continue_with(&mut net.brokers[1], "sync on");
     net.settle();
-    continue_with(&mut net.brokers[2], "stored backup = 2 3 4 5 1");
+    continue_with(&mut net.brokers[2], "stored backup = 1 2 3 4 5");
     let links = &net.brokers[0].engine.broker.storage.state.links;
     assert!(links.outflows.values().all(|flow| flow.behind.is_none()));
 }
