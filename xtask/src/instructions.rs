@@ -21,10 +21,13 @@ const COUNTS: [u32; 2] = [3_200, 9_600];
 /// Per cent by which a path may change before somebody is told.
 const TOLERANCE: f64 = 3.0;
 
-/// What would make counts differ from run to run, turned off: the allocator giving memory back by the clock, and the C
-/// library copying by one instruction that callgrind counts once a byte, where the processor has a fast one.
+/// Settings that make counts repeatable. The allocator neither releases memory nor trims its thread cache by the clock.
+/// The C library does not copy with `rep movsb`, which callgrind counts once for each byte.
 const STEADY: [(&str, &str); 2] = [
-    ("_RJEM_MALLOC_CONF", "background_thread:false,dirty_decay_ms:-1,muzzy_decay_ms:-1"),
+    (
+        "_RJEM_MALLOC_CONF",
+        "background_thread:false,dirty_decay_ms:-1,muzzy_decay_ms:-1,experimental_tcache_gc:false",
+    ),
     (
         "GLIBC_TUNABLES",
         "glibc.cpu.x86_rep_movsb_threshold=1000000000:glibc.cpu.x86_rep_stosb_threshold=1000000000",
