@@ -62,6 +62,25 @@ fn the_new_owner_waits_until_all_messages_are_home() {
 }
 
 #[test]
+fn a_broker_that_has_yet_to_hear_of_the_new_owner_keeps_its_messages() {
+    let mut cluster = served_at_the_far_end();
+    cluster.attach(0, 1);
+    for _ in 0..20 {
+        for (from, to) in [(0, 1), (1, 2), (2, 1), (1, 0)] {
+            if cluster.owners(WHOLE_QUEUE) != [0] {
+                cluster.carry(from, to);
+                cluster.work(to);
+            }
+        }
+    }
+    assert_eq!(cluster.owners(WHOLE_QUEUE), [0]);
+    assert_eq!(cluster.brokers[1].assignment.as_ref().unwrap().remote_owner(WHOLE_QUEUE), None);
+    cluster.brokers[1].strays = 1;
+    cluster.set_queue(1, LocalQueue::existing().with_remote_messages(true));
+    assert_eq!(cluster.brokers[1].strays, 1);
+}
+
+#[test]
 fn an_unreachable_owner_keeps_the_queue_for_five_seconds_and_regains_it_after_the_partition() {
     let mut cluster = served_at_the_far_end();
     cluster.attach(0, 0);
