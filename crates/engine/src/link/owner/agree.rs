@@ -332,6 +332,7 @@ fn assign(broker: &mut Broker, key: StoreKey, assignment: Assignment, waiting: (
     }
     let changes_rank = owners.assignment.inherits_exclusive() != assignment.inherits_exclusive();
     owners.assignment = assignment;
+    owners.unkeyed_paused_until = 0;
     owners.active = active;
     (owners.in_doubt, owners.recalled) = waiting;
     if changes_rank {

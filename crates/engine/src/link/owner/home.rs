@@ -608,7 +608,7 @@ pub(crate) fn take_back(
     };
     let event = broker.storage.state.event(id, event.body, &facts, extra);
     put_in_place(broker, key, event, durable, tries);
-    trail::note_returned(&mut broker.storage.state, key, id);
+    trail::note_returned(&mut broker.storage, key, id);
     Ok(())
 }
 

@@ -271,15 +271,27 @@ pub(crate) fn check_crossing(
 
 /// A message has come home. If its key still has an owner here, the brokers disagree, as behind a half-open link. The key then pauses,
 /// so that its messages do not go back and forth at full speed.
-pub(super) fn note_returned(state: &mut State, queue: StoreKey, id: EventId) {
-    let Some(key) = key_of(state, queue, id).filter(|key| remote_keys(&state.stores[queue]).has(*key)) else {
+pub(super) fn note_returned(storage: &mut Storage, queue: StoreKey, id: EventId) {
+    let Some(key) = key_of(&storage.state, queue, id) else { return pause_unkeyed(storage, queue) };
+    let state = &mut storage.state;
+    if !remote_keys(&state.stores[queue]).has(key) {
         return;
-    };
+    }
     let (keys, until) = &mut state.links.trails.entry(queue).or_default().bounced;
     if keys.is_empty() {
         *until = state.now.mono + ASK_AGAIN_MS;
     }
     keys.insert(key);
+}
+
+/// The same pause for messages without a key. They go home only while all groups are recalled, which this broker may not see yet.
+/// A new assignment ends it.
+fn pause_unkeyed(Storage { state, work, .. }: &mut Storage, queue: StoreKey) {
+    let Some(owners) = &mut state.stores[queue].expect_queue_mut().routes.owners else { return };
+    if owners.assignment.key_of_ungrouped().is_none() && owners.unkeyed_paused_until <= state.now.mono {
+        owners.unkeyed_paused_until = state.now.mono + ASK_AGAIN_MS;
+        work.wake_at(owners.unkeyed_paused_until, Task::Dispatch(queue));
+    }
 }
 
 /// Ends the pause of the keys that have lost their owners, or of all if its time is over.

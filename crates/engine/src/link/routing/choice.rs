@@ -263,6 +263,10 @@ fn admit_to_route(broker: &mut Broker, key: StoreKey, conn: crate::ConnId, id: E
         // This route may have skipped earlier messages. It starts again when the routes have been planned.
         return Err(No::Later);
     }
+    let owners = store.expect_queue().routes.owners.as_ref().filter(|_| owner == Owner::Any);
+    if owners.is_some_and(|it| state.now.mono < it.unkeyed_paused_until) {
+        return Err(No::Later);
+    }
     if owner::is_kept_from_routes(broker, key, id, owner) {
         let state = &broker.storage.state;
         return Err(if owner::holds_up_queue(state, &state.stores[key], id) { No::Later } else { No::Never });
