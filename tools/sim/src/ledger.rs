@@ -81,6 +81,8 @@ pub struct Store {
     pub attempts: BTreeMap<EventId, (u32, u32)>,
     /// Its definition was changed since it was made.
     pub altered: bool,
+    /// It had a time to live before such a change.
+    pub had_ttl: bool,
     /// It is or was an exclusive queue, which ignores groups.
     pub was_exclusive: bool,
 }
@@ -455,6 +457,7 @@ impl Ledger {
             }
             Record::StoreAltered { store, definition, .. } => {
                 if let Some(store) = self.stores.get_mut(store) {
+                    store.had_ttl |= store.ttl() > 0;
                     store.definition = definition.clone();
                     store.altered = true;
                     store.was_exclusive |= store.queue().is_some_and(|queue| queue.exclusive);
@@ -531,6 +534,7 @@ impl Ledger {
             fates: BTreeMap::new(),
             attempts: BTreeMap::new(),
             altered: false,
+            had_ttl: false,
             was_exclusive: matches!(definition, StoreDefinition::Queue(queue) if queue.exclusive),
         };
         self.stores.insert(key, store);

@@ -213,13 +213,13 @@ impl World {
             Place::Object(channel, owner, name) => {
                 let object = self.ledger.object(channel, owner.as_deref(), name);
                 // An event that waited for a full expiry queue comes late if its channel gives it more time.
-                let store = self.ledger.named(channel);
-                let event =
-                    store.zip(received.event).and_then(|(store, id)| Some((store, store.events.get(&id)?)));
+                let event = self.ledger.named(channel).zip(received.event);
                 let may_be_late = object
                     .is_some_and(|it| it.had_expiry_queue || it.settings.expiry_queue.is_some())
-                    && event.is_some_and(|(store, event)| {
-                        self.shadow.has_expired(store, event, self.latest.wall)
+                    && event.is_some_and(|(store, id)| match store.events.get(&id) {
+                        Some(event) => self.shadow.has_expired(store, event, self.latest.wall),
+                        // The ledger lacks the arrival time of an event that is only in memory.
+                        None => store.had_ttl,
                     });
                 object.is_some_and(|object| object.settings.object_type == ObjectType::Exclusive)
                     && !may_be_late

@@ -95,10 +95,12 @@ fn damage_is_not_looked_for_where_it_looks_like_a_torn_tail() {
     keeps_its_promises(700_006, 1_500);
 }
 
-/// The object lost its expiry queue while an event that had waited for it was under way to the consumer.
+/// In seed 60 the object loses its expiry queue while such an event is under way. In seed 321 the event is only in memory.
 #[test]
 fn an_event_that_waited_for_expiry_may_come_late() {
-    passes(run, of_seed(60, Plan { operations: 1_700, transactions: true, ..PLAN }));
+    for (seed, operations) in [(60, 1_700), (321, 1_400)] {
+        passes(run, of_seed(seed, Plan { operations, transactions: true, ..PLAN }));
+    }
 }
 
 /// A purge counted what became due under it only in memory.
@@ -231,6 +233,12 @@ fn a_cluster_keeps_the_promises_of_one_broker() {
     assert!(confirmed > 200, "only {confirmed} messages were confirmed");
 }
 
+/// One member has lost its disk, and the other needs the whole state before the elected member has a majority.
+#[test]
+fn an_elected_member_sends_its_state_before_it_leads() {
+    passes(run_cluster, of_seed(72, Plan { operations: 1_850, ..SHARING }));
+}
+
 #[test]
 fn site_switches_lose_only_what_the_replaced_site_lists() {
     let mut all = [0; 3];
@@ -295,6 +303,18 @@ fn recalls_pause_while_a_hub_is_cut_off() {
 #[test]
 fn messages_do_not_go_back_and_forth_while_brokers_disagree_about_an_owner() {
     passes(network::run_branches, of_seed(261, Plan { operations: 410, ..PLAN }));
+}
+
+/// A hub sees one consumer and returns the messages without a group. Their entry brokers still see two.
+#[test]
+fn messages_without_a_key_do_not_go_back_and_forth() {
+    passes(network::run_branches, of_seed(47, Plan { operations: 350, ..PLAN }));
+}
+
+/// The leaf learns the new owner from one hub, and sends through the other, which still sees the claim.
+#[test]
+fn a_hub_on_a_slow_line_does_not_return_messages_for_the_new_owner() {
+    passes(network::run_branches, of_seed(230, Plan { operations: 600, ..PLAN }));
 }
 
 /// In seed 191 the recall waits for a restarting neighbour, and in seed 142 for the claim of a hub that is cut off.

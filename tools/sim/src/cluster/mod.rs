@@ -161,6 +161,9 @@ impl Cluster {
 
     /// The leader admits a machine, and gives it the state.
     fn equip(&mut self, at: usize) {
+        if self.equip_from_follower(at) {
+            return;
+        }
         let Ok([machine, leader]) = self.machines.get_disjoint_mut([at, self.serving]) else { return };
         let Role::Leads(broker) = &mut leader.role else { return machine.give_up_fetching() };
         let Some((term, safe)) = broker.group().and_then(|group| Some((group.leading()?, group.safe())))
@@ -190,6 +193,28 @@ impl Cluster {
                 Role::Fetches(Vote::default(), None)
             }),
         };
+    }
+
+    /// A member that can't begin to lead without this machine's vote gives it the state. Returns whether one did.
+    fn equip_from_follower(&mut self, at: usize) -> bool {
+        for from in 0..MACHINES {
+            let Ok([machine, source]) = self.machines.get_disjoint_mut([at, from]) else { continue };
+            let (Role::Fetches(vote, _), Role::Follows(opened)) = (&machine.role, &mut source.role) else {
+                continue;
+            };
+            let is_running = self.now >= source.until.paused;
+            let Some(copy) = is_running.then(|| opened.follower.copy_state(machine.member, None)).flatten()
+            else {
+                continue;
+            };
+            let setup = self.config.setup(machine.member);
+            let stored = store_state(&machine.disk, &setup, machine.member, *vote, copy, &opened.reader);
+            self.notes
+                .push(format!("member {} gets the state of {}: {stored:?}", machine.member, source.member));
+            machine.die(&mut self.random);
+            return true;
+        }
+        false
     }
 
     /// A member that was elected after the world's broker, and may begin; with its term.
