@@ -218,7 +218,7 @@ impl World {
                     .is_some_and(|it| it.had_expiry_queue || it.settings.expiry_queue.is_some())
                     && event.is_some_and(|(store, id)| match store.events.get(&id) {
                         Some(event) => self.shadow.has_expired(store, event, self.latest.wall),
-                        // The ledger lacks the arrival time of an event that is only in memory.
+                        // The ledger lacks events that are only in memory, and those evicted while under way.
                         None => store.had_ttl,
                     });
                 object.is_some_and(|object| object.settings.object_type == ObjectType::Exclusive)
