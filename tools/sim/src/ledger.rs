@@ -81,8 +81,8 @@ pub struct Store {
     pub attempts: BTreeMap<EventId, (u32, u32)>,
     /// Its definition was changed since it was made.
     pub altered: bool,
-    /// It had a time to live before such a change.
-    pub had_ttl: bool,
+    /// Such a change has raised or removed its time to live.
+    pub was_ttl_raised: bool,
     /// It is or was an exclusive queue, which ignores groups.
     pub was_exclusive: bool,
 }
@@ -457,8 +457,9 @@ impl Ledger {
             }
             Record::StoreAltered { store, definition, .. } => {
                 if let Some(store) = self.stores.get_mut(store) {
-                    store.had_ttl |= store.ttl() > 0;
+                    let ttl = store.ttl();
                     store.definition = definition.clone();
+                    store.was_ttl_raised |= ttl > 0 && !(1..=ttl).contains(&store.ttl());
                     store.altered = true;
                     store.was_exclusive |= store.queue().is_some_and(|queue| queue.exclusive);
                 }
@@ -534,7 +535,7 @@ impl Ledger {
             fates: BTreeMap::new(),
             attempts: BTreeMap::new(),
             altered: false,
-            had_ttl: false,
+            was_ttl_raised: false,
             was_exclusive: matches!(definition, StoreDefinition::Queue(queue) if queue.exclusive),
         };
         self.stores.insert(key, store);

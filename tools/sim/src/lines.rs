@@ -219,7 +219,7 @@ impl World {
                     && event.is_some_and(|(store, id)| match store.events.get(&id) {
                         Some(event) => self.shadow.has_expired(store, event, self.latest.wall),
                         // The ledger lacks events that are only in memory, and those evicted while under way.
-                        None => store.had_ttl,
+                        None => store.was_ttl_raised,
                     });
                 object.is_some_and(|object| object.settings.object_type == ObjectType::Exclusive)
                     && !may_be_late

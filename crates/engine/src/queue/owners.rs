@@ -20,7 +20,7 @@ pub(crate) struct Owners {
     pub(crate) held: GroupFilter,
     /// Own keys whose earlier messages have yet to come home, likewise.
     pub(crate) recalled: KeySet,
-    /// The monotonic time until which messages without a key take no route, because one has come home.
+    /// The monotonic time until which routes stop at a message without an owner, because one without a key has come home.
     pub(crate) unkeyed_paused_until: u64,
     /// Whether messages that enter here may be resent around a lost relay.
     pub(crate) may_resend: bool,

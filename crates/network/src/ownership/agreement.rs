@@ -44,14 +44,6 @@ struct AnsweredRound {
     moves: BTreeMap<BrokerId, u64>,
 }
 
-/// The latest round of another broker's claim that this broker has answered.
-#[derive(Clone, Copy, Debug)]
-struct Consent {
-    claim: Claim,
-    /// The keys that the previous answer also covered. The round can win them.
-    repeated: KeySet,
-}
-
 /// A review that waits for [`Event::SentHome`](super::Event::SentHome).
 #[derive(Debug)]
 struct PendingReview {
@@ -83,8 +75,6 @@ pub(super) struct Agreement {
     /// Milliseconds for which they had lasted at the last review.
     claims_age: u64,
     previous_round: Option<AnsweredRound>,
-    /// The answers to current claims, by claimant.
-    consents: BTreeMap<BrokerId, Consent>,
     /// The time at which the last exclusive consumer here left.
     left_at: Option<u64>,
     /// Keys that another broker has owned or claimed since this one had them.
@@ -496,6 +486,7 @@ impl Agreement {
         self.own.claim = if (keys | self.recalled).is_empty() { None } else { Some(Claim { round, keys }) };
         if let Some(previous) = &mut self.previous_round {
             previous.keys = previous.keys & keys;
+            self.own.winnable = previous.keys;
         }
         self.round_began_at = now;
     }
@@ -540,14 +531,11 @@ impl Agreement {
         Some(won)
     }
 
-    /// The keys that a claimant may have won already. A leaf can learn that from another hub, and send messages for the new owner.
-    /// Those must not go home, or later ones would overtake them. Earlier messages arrived before the answer.
+    /// The keys that a claimant may have won with this broker's answer. A leaf can learn that from another hub, and send messages for
+    /// the new owner. Those must not go home, or later ones would overtake them.
     fn possibly_won(&self, claimant: BrokerId, statement: &Statement) -> KeySet {
-        let consent = self
-            .consents
-            .get(&claimant)
-            .filter(|it| statement.claim.is_some_and(|claim| claim.round == it.claim.round));
-        consent.map_or_else(KeySet::default, |it| it.repeated)
+        let answer = statement.claim.and_then(|claim| self.own.answer_to(claimant, claim.round));
+        answer.map_or_else(KeySet::default, |_| statement.winnable)
     }
 
     /// Answers the claims that nothing stands against, and returns the keys of the new answers. `own_moves` is `None` while
@@ -565,19 +553,7 @@ impl Agreement {
             Some(Answer { to, round, moves })
         });
         self.own.answers = answers.collect();
-        self.update_consents();
         answered
-    }
-
-    fn update_consents(&mut self) {
-        let consents = self.statements().filter_map(|(claimant, statement)| {
-            let (claim, before) = (statement.claim?, self.consents.get(&claimant).copied());
-            let is_new = self.own.answer_to(claimant, claim.round).is_some()
-                && before.is_none_or(|it| it.claim.round != claim.round);
-            let repeated = before.map_or_else(KeySet::default, |it| it.claim.keys & claim.keys);
-            Some((claimant, if is_new { Consent { claim, repeated } } else { before? }))
-        });
-        self.consents = consents.collect();
     }
 
     fn assignment(&self, review: &Review) -> Box<Assignment> {

@@ -28,6 +28,9 @@ pub struct Statement {
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(super) is_sole: bool,
     pub(super) claim: Option<Claim>,
+    /// The claimed keys for which all voters have answered an earlier round, and so have stopped sending.
+    #[serde(skip_serializing_if = "KeySet::is_empty")]
+    pub(super) winnable: KeySet,
     /// Groups that it asks other brokers to claim.
     pub(super) offers: Vec<(BrokerId, KeySet)>,
     pub(super) answers: Vec<Answer>,
@@ -102,7 +105,8 @@ impl Statement {
                 renewing: whole.renewing & keys,
                 in_doubt: whole.in_doubt & keys,
                 claim: claim.filter(|claim| !claim.keys.is_empty()),
-                // These are addressed to brokers with consumers.
+                // These are addressed to relays, and to brokers with consumers.
+                winnable: KeySet::default(),
                 has_leftovers: false,
                 offers: Vec::new(),
                 branches: BTreeSet::new(),

@@ -284,11 +284,11 @@ pub(super) fn note_returned(storage: &mut Storage, queue: StoreKey, id: EventId)
     keys.insert(key);
 }
 
-/// The same pause for messages without a key. They go home only while all groups are recalled, which this broker may not see yet.
-/// A new assignment ends it.
+/// The pause for a message without a key. It goes home only while all groups are recalled, which this broker may not see yet.
+/// The messages behind it wait too. A new assignment ends the pause.
 fn pause_unkeyed(Storage { state, work, .. }: &mut Storage, queue: StoreKey) {
     let Some(owners) = &mut state.stores[queue].expect_queue_mut().routes.owners else { return };
-    if owners.assignment.key_of_ungrouped().is_none() && owners.unkeyed_paused_until <= state.now.mono {
+    if owners.unkeyed_paused_until <= state.now.mono {
         owners.unkeyed_paused_until = state.now.mono + ASK_AGAIN_MS;
         work.wake_at(owners.unkeyed_paused_until, Task::Dispatch(queue));
     }

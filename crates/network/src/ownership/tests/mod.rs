@@ -81,6 +81,19 @@ fn a_broker_that_has_yet_to_hear_of_the_new_owner_keeps_its_messages() {
 }
 
 #[test]
+fn late_messages_go_home_while_no_round_has_all_answers() {
+    let mut cluster = served_at_the_far_end();
+    cluster.brokers[2].is_slow = true;
+    cluster.brokers[2].strays = 1;
+    cluster.attach(0, 1);
+    cluster.settle();
+    cluster.brokers[1].strays = 1;
+    cluster.set_queue(1, LocalQueue::existing().with_remote_messages(true));
+    assert_eq!(cluster.owners(WHOLE_QUEUE), NOBODY);
+    assert_eq!(cluster.brokers[1].strays, 0);
+}
+
+#[test]
 fn an_unreachable_owner_keeps_the_queue_for_five_seconds_and_regains_it_after_the_partition() {
     let mut cluster = served_at_the_far_end();
     cluster.attach(0, 0);
