@@ -66,7 +66,7 @@ fn claim(local_filters: Option<u64>) -> SessionClaim {
     }
 }
 
-/// Every member has a value other than its default.
+/// Every member of release 0.5 has a value other than its default.
 fn statement() -> Statement {
     let json = [
         r#"{"rank":{"asked":true,"priority":2,"since":3},"latest_attach":4,"has_left":true,"has_leftovers":true,"#,
