@@ -317,6 +317,12 @@ fn a_hub_on_a_slow_line_does_not_return_messages_for_the_new_owner() {
     passes(network::run_branches, of_seed(230, Plan { operations: 600, ..PLAN }));
 }
 
+/// The consumer of a leaf has left, and its only link leads back to where the messages came from.
+#[test]
+fn messages_of_a_group_wait_for_the_next_owner_without_a_consumer() {
+    passes(network::run_branches, of_seed(150, Plan { operations: 600, ..PLAN }));
+}
+
 /// In seed 191 the recall waits for a restarting neighbour, and in seed 142 for the claim of a hub that is cut off.
 #[test]
 fn a_recall_that_must_wait_does_not_repeat_other_recalls() {

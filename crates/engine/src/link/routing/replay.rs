@@ -140,6 +140,7 @@ fn begin_again(broker: &mut Broker, key: StoreKey, from: EventId) -> (usize, Opt
         let stays = match owner::owner_of(state, store, &event) {
             // With a new path it would lose its place among the messages of its entry broker.
             Owner::There(owner) => trail::recall_stranded(&mut broker.storage, key, event.id, owner),
+            here @ Owner::Here(_) => owner::is_kept_from_routes(broker, key, event.id, here),
             _ => store
                 .expect_queue()
                 .rings
