@@ -53,10 +53,10 @@ def there_and_back(brokers, producer, how, settle):
             assert {broker.api.must("GET", "status")["oldest_release"] for broker in brokers} == {min(BEFORE_VERSION, "0.4")}
 
 
-def assert_all_arrive(broker, producer):
+def assert_all_arrive(broker, producer, arrange=list):
     """The message that was in flight at the end may be stored without its confirmation."""
     receiver = broker.connect().receiver("q")
-    assert [int(body.strip()) for body in receiver.accept(producer.confirmed)] == list(range(producer.confirmed))
+    assert arrange(int(body.strip()) for body in receiver.accept(producer.confirmed)) == list(range(producer.confirmed))
     assert [int(message.body.strip()) for message in receiver.drain()] in ([], [producer.confirmed])
 
 
@@ -76,7 +76,8 @@ def test_two_linked_brokers(make_old, how):
     with load(a) as producer:
         there_and_back([a, b], producer, how, lambda _: eventually(lambda: a.link_state("B"), "running"))
     eventually(lambda: b.depth("q", "queues") >= producer.confirmed)
-    assert_all_arrive(b, producer)
+    # Releases before 0.5 can send a new message ahead of the backlog when they start. The next test checks that for this build.
+    assert_all_arrive(b, producer, list if BEFORE_VERSION >= "0.5" else sorted)
 
 
 def test_a_backlog_keeps_its_order_on_a_static_route_while_the_sender_crashes(make_broker):
