@@ -677,7 +677,7 @@ def test_each_documented_behaviour_has_a_probe():
 def is_available(row):
     """Release 0.2 has no OpenWire, no dialect, no queue wildcards, and no network subscriptions."""
     is_newer = row.startswith(("openwire-", "network-wildcards", "stomp-nack", "roaming-", "subscription-start", "wildcard-needs"))
-    is_newer |= row in ("activemq-headers", "stomp-abort-keeps", "literal-names", "dead-letter-wildcards")
+    is_newer |= row in ("activemq-headers", "stomp-abort-keeps", "literal-names", "dead-letter-wildcards", "undeliverable-here")
     if row in ("audit-resources", "mqsc-defaults", "cluster-workload") and "POSTROAD_BEFORE" in os.environ:
         return BEFORE_VERSION >= "0.4"
     if row == "atomic-sync" and "POSTROAD_BEFORE" in os.environ:
