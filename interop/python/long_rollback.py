@@ -40,6 +40,7 @@ def load(*brokers):
 
 
 def there_and_back(brokers, producer, how, settle):
+    """Returns the number of messages that were confirmed before the rollback."""
     for program in (BINARY, BEFORE):
         for broker in brokers:
             producer.await_more()
@@ -51,12 +52,17 @@ def there_and_back(brokers, producer, how, settle):
         if program == BINARY:
             # Release 0.4 also reads the data of 0.5, until a feature raises the level.
             assert {broker.api.must("GET", "status")["oldest_release"] for broker in brokers} == {min(BEFORE_VERSION, "0.4")}
+            before_rollback = producer.confirmed
+    return before_rollback
 
 
-def assert_all_arrive(broker, producer, arrange=list):
+def assert_all_arrive(broker, producer, ordered=None):
     """The message that was in flight at the end may be stored without its confirmation."""
     receiver = broker.connect().receiver("q")
-    assert arrange(int(body.strip()) for body in receiver.accept(producer.confirmed)) == list(range(producer.confirmed))
+    numbers = [int(body.strip()) for body in receiver.accept(producer.confirmed)]
+    assert sorted(numbers) == list(range(producer.confirmed))
+    ordered = producer.confirmed if ordered is None else ordered
+    assert [number for number in numbers if number < ordered] == list(range(ordered))
     assert [int(message.body.strip()) for message in receiver.drain()] in ([], [producer.confirmed])
 
 
@@ -72,12 +78,12 @@ def test_a_single_broker(make_old, how):
 @pytest.mark.parametrize("how", ["stop", "kill"])
 def test_two_linked_brokers(make_old, how):
     a, b = make_old(name="A"), make_old(name="B")
-    a.link(b, static=[{"kind": "queue", "match": "q"}])
+    a.link(b, static=[{"kind": "queue", "match": "q"}], prefetch=10_000)
     with load(a) as producer:
-        there_and_back([a, b], producer, how, lambda _: eventually(lambda: a.link_state("B"), "running"))
+        before_rollback = there_and_back([a, b], producer, how, lambda _: eventually(lambda: a.link_state("B"), "running"))
     eventually(lambda: b.depth("q", "queues") >= producer.confirmed)
-    # Releases before 0.5 can send a new message ahead of the backlog when they start. The next test checks that for this build.
-    assert_all_arrive(b, producer, list if BEFORE_VERSION >= "0.5" else sorted)
+    # Releases before 0.5 can send a new message ahead of the backlog when they start.
+    assert_all_arrive(b, producer, None if BEFORE_VERSION >= "0.5" else before_rollback)
 
 
 def test_a_backlog_keeps_its_order_on_a_static_route_while_the_sender_crashes(make_broker):
