@@ -14,6 +14,7 @@ use crate::store::temporary::Maker;
 use crate::topic::network;
 use postroad_model::id::{EventId, StoreKey};
 use postroad_model::refusal::Refusal;
+use postroad_network::ownership::Assignment;
 use postroad_record::{MadeBy, Owner};
 
 impl Broker {
@@ -253,6 +254,12 @@ impl Broker {
                     }
                     if queue.rings.is_empty() {
                         (queue.assembled, queue.assembling_since) = (false, None);
+                        // Routes skip the groups of a sole owner elsewhere for as long as there are consumers here.
+                        if consumer.turn.is_some()
+                            && queue.routes.assignment().is_some_and(Assignment::has_sole_owner)
+                        {
+                            queue.offer_all_again();
+                        }
                     }
                 }
                 if !freed.is_empty() {

@@ -218,6 +218,22 @@ fn a_broker_that_hangs_does_not_delay_the_groups_of_a_single_consumer() {
 }
 
 #[test]
+fn messages_that_waited_for_a_consumer_go_to_the_sole_owner_first_when_it_leaves() {
+    let mut net = linked(&[(0, 1)]);
+    play(&mut net, "ab: queue jobs\nb: consume B jobs\na: publish jobs 0{group=g}\nb: got B = 0");
+    (net.stalled, net.is_mute) = (Some(1), true);
+    play(&mut net, "a: consume A jobs credit=0; publish jobs 1{group=g}\nb: got B =");
+    let a = &mut net.brokers[0];
+    a.runs_tasks = false;
+    continue_with(a, "close A\npublish jobs 2{group=g}");
+    // Dispatch has its turn before the review.
+    let jobs = a.engine.state().queues["jobs"];
+    a.engine.broker.dispatch_queue(jobs);
+    a.runs_tasks = true;
+    play(&mut net, "pass 1\nb: got B = 1 2");
+}
+
+#[test]
 fn a_choice_that_is_overdue_holds_up_later_messages_but_only_groups_at_0_3() {
     let triangle = || linked(&[(0, 1), (0, 2), (1, 2)]);
     for (mut net, early, late) in [(triangle(), "", "2 3"), (at_0_3(triangle()), "3", "2")] {
