@@ -31,7 +31,23 @@ struct Queue {
     /// Messages whose acknowledgement was confirmed.
     consumed: BTreeSet<u64>,
     /// The latest message of each key, entry broker and part.
-    latest: BTreeMap<(String, usize, Option<&'static str>), u64>,
+    latest: BTreeMap<(String, usize, Option<&'static str>), Dispatch>,
+}
+
+/// A message that a broker has sent to a consumer.
+#[derive(Clone, Copy, Debug)]
+struct Dispatch {
+    number: u64,
+    at: usize,
+    /// Its position among the dispatches of all brokers.
+    position: u64,
+}
+
+impl Dispatch {
+    /// Whether a later message has come first. Consumers at two brokers may read at different speeds, so there the dispatch counts.
+    const fn is_overtaken_by(self, other: Self) -> bool {
+        other.number > self.number && (other.at == self.at || other.position <= self.position)
+    }
 }
 
 /// The knowledge of all clients.
@@ -41,8 +57,9 @@ pub(super) struct Deliveries {
     keeps_order: bool,
     sent: BTreeMap<u64, Sent>,
     queues: BTreeMap<String, Queue>,
-    /// The messages that each broker has sent to a consumer, and that have not arrived there.
-    in_flight: BTreeSet<(usize, u64)>,
+    /// The messages that each broker has sent to a consumer, and that have not arrived there, with [`Dispatch::position`].
+    in_flight: BTreeMap<(usize, u64), u64>,
+    dispatches: u64,
     /// The messages whose order is not checked: a crash has cut off their first delivery, or they are in two parts.
     unordered: BTreeSet<u64>,
     /// The broker that held each message of a divided key when its entry broker was lost.
@@ -61,13 +78,15 @@ impl Deliveries {
             if let Effect::Deliver(delivery) = effect
                 && let Ok(received) = messages.read(&delivery.message.bare())
             {
-                self.in_flight.insert((at, received.number));
+                self.dispatches += 1;
+                self.in_flight.insert((at, received.number), self.dispatches);
             }
         }
     }
 
     pub(super) fn note_crash(&mut self, at: usize) {
-        self.unordered.extend(self.in_flight.extract_if(.., |(it, _)| *it == at).map(|(_, number)| number));
+        self.unordered
+            .extend(self.in_flight.extract_if(.., |(it, _), _| *it == at).map(|((_, number), _)| number));
     }
 
     /// An entry broker is lost, and each other broker holds these messages. Only the entry broker could merge the parts of a key.
@@ -112,7 +131,8 @@ impl Deliveries {
         self.sent.get(&number).map(|sent| sent.entry)
     }
 
-    fn check_delivery(&mut self, name: &str, number: u64) -> Result<(), Violation> {
+    fn check_delivery(&mut self, name: &str, dispatch: Dispatch) -> Result<(), Violation> {
+        let number = dispatch.number;
         let Some(sent) = self.sent.get(&number).filter(|sent| sent.queues.contains(&name)) else {
             return Err(Violation::new("content", format!("message {number} was not sent to {name}")));
         };
@@ -124,14 +144,17 @@ impl Deliveries {
         }
         let is_first = queue.delivered.insert(number) && !self.unordered.contains(&number);
         let Some(key) = sent.key.as_ref().filter(|_| is_first && self.keeps_order) else { return Ok(()) };
-        match queue.latest.insert((key.clone(), sent.entry, self.parts.get(&number).copied()), number) {
-            Some(later) if later > number => {
-                let text =
-                    format!("message {number} of {name} with key '{key}' comes behind message {later}");
-                Err(Violation::new("order of a key", text))
-            }
-            _ => Ok(()),
+        let part = self.parts.get(&number).copied();
+        let latest = queue.latest.entry((key.clone(), sent.entry, part)).or_insert(dispatch);
+        if dispatch.is_overtaken_by(*latest) {
+            let text =
+                format!("message {number} of {name} with key '{key}' comes behind message {}", latest.number);
+            return Err(Violation::new("order of a key", text));
         }
+        if number > latest.number {
+            *latest = dispatch;
+        }
+        Ok(())
     }
 
     pub(super) fn check_all_delivered(&self) -> Result<(), Violation> {
@@ -165,7 +188,7 @@ pub(super) fn observe(network: &mut Network, at: usize, saw: Saw) -> Result<(), 
         Saw::Delivered { link, delivery, payload, .. } => {
             let number =
                 network.messages.read(&payload).map_err(|text| Violation::new("content", text))?.number;
-            deliveries.in_flight.remove(&(at, number));
+            let position = deliveries.in_flight.remove(&(at, number)).unwrap_or(deliveries.dispatches);
             if client.is_leaving(link) {
                 // The broker takes back what reaches a link that is being detached, and no application sees it.
                 return Ok(());
@@ -173,7 +196,7 @@ pub(super) fn observe(network: &mut Network, at: usize, saw: Saw) -> Result<(), 
             let Some(receiver) = client.receiver(link) else { return Ok(()) };
             receiver.held.insert(delivery, Held { number, event: None });
             let Place::Queue(name) = receiver.wanted.place.clone() else { return Ok(()) };
-            let checked = deliveries.check_delivery(&name, number);
+            let checked = deliveries.check_delivery(&name, Dispatch { number, at, position });
             network.tally.delivered += 1;
             network.note(|| format!("a consumer of {name} at {broker} gets message {number}"));
             checked?;
