@@ -15,11 +15,13 @@ pub enum Feature {
     LocalTopics,
     /// The broker has rules for virtual topics.
     VirtualTopics,
+    /// The broker answers pings.
+    Ping,
 }
 
 impl Feature {
-    pub(crate) const ALL: [Self; 5] =
-        [Self::Outages, Self::Copies, Self::StandIn, Self::LocalTopics, Self::VirtualTopics];
+    pub(crate) const ALL: [Self; 6] =
+        [Self::Outages, Self::Copies, Self::StandIn, Self::LocalTopics, Self::VirtualTopics, Self::Ping];
 
     const fn bit(self) -> u32 {
         1 << self as u32

@@ -230,7 +230,7 @@ pub(super) fn apply_filter_kept(state: &mut State, broker: BrokerId, filter: &st
 pub(crate) fn announce_capabilities(state: &mut State) {
     if has_rosters(state) {
         let capabilities = Capabilities::new(Mode::of(state.compatibility), |feature| match feature {
-            Feature::Outages => true,
+            Feature::Outages | Feature::Ping => true,
             Feature::Copies => crate::link::owner::relay::is_strict(state),
             Feature::StandIn => state.topics.network.stand_in.is_asking(),
             Feature::LocalTopics => crate::topic::settings::has_local_topics(state),

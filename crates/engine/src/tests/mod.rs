@@ -72,6 +72,7 @@ mod schedule;
 mod selectors;
 mod sessions;
 mod shared;
+mod slow_links;
 mod steps;
 mod stored_selectors;
 mod subscription_forms;

@@ -12,12 +12,20 @@ use std::collections::{BTreeMap, BTreeSet};
 pub const GRACE_MS: u64 = 5_000;
 /// Milliseconds after which a round counts as answered, so that a broker that hangs does not stop the others.
 const ROUND_TIMEOUT_MS: u64 = 10_000;
+/// Round trips of the slowest link that a round may take in addition. A claim and its answers may cross several slow links.
+const SLOW_ROUND_TRIPS: u64 = 4;
 /// Milliseconds after which a claim is overdue.
 const OVERDUE_MS: u64 = 2_000;
 /// Milliseconds after which a recall is repeated, because the claim for it has ended without this broker's answer.
 const RECALL_AGAIN_MS: u64 = 15_000;
 /// Milliseconds for which a broker states that its exclusive consumer has left. Its demand must be withdrawn well before.
 pub const DEPARTURE_MS: u64 = 1_000;
+
+/// A round-trip time in milliseconds as 4, 16, 64 or more seconds, if it is at least two. Each change of a statement adds to the traffic
+/// on the slow link.
+fn coarse_lag(lag: u64) -> Option<u64> {
+    (lag >= 2_000).then(|| 4_u64.pow((lag / 1_000).ilog(4) + 1))
+}
 
 /// The source of round numbers. It outlives the agreements, so that an old answer never matches a new claim.
 #[derive(Debug, Default)]
@@ -70,6 +78,8 @@ pub(super) struct Agreement {
     is_published: bool,
     others: BTreeMap<BrokerId, Peer>,
     round_began_at: u64,
+    /// The longest round-trip time of any link during the current round, in seconds.
+    round_lag: u64,
     /// The time of the first review that has seen the current claims.
     claims_since: Option<u64>,
     /// Milliseconds for which they had lasted at the last review.
@@ -104,6 +114,10 @@ impl Agreement {
 
     pub(super) const fn is_claiming(&self) -> bool {
         self.own.claim.is_some()
+    }
+
+    pub(super) const fn is_overdue(&self) -> bool {
+        self.claims_age >= OVERDUE_MS
     }
 
     pub(super) fn set_returning(&mut self, is_returning: bool) {
@@ -166,6 +180,13 @@ impl Agreement {
         self.own.in_doubt = local.in_doubt;
         self.own.returning_to.clone_from(&local.returning_to);
         self.own.is_waiting = local.is_waiting;
+        let do_others_claim = self.statements().any(|(_, it)| it.claim.is_some());
+        self.own.lag =
+            coarse_lag(local.lag).filter(|_| do_others_claim).map(|lag| lag.max(self.own.lag.unwrap_or(0)));
+        if self.own.claim.is_some() {
+            let lags = self.statements().filter_map(|(_, it)| it.lag).chain(coarse_lag(local.lag));
+            self.round_lag = lags.fold(self.round_lag, u64::max);
+        }
         let do_others_wait = self.statements().any(|(_, it)| it.is_waiting || !it.in_doubt.is_empty());
         self.own.order_timeout = if do_others_wait { local.order_timeout } else { None };
         let are_leftovers = local.has_leftovers() || self.statements().any(|(_, it)| it.has_leftovers);
@@ -489,6 +510,7 @@ impl Agreement {
             self.own.winnable = previous.keys;
         }
         self.round_began_at = now;
+        self.round_lag = 0;
     }
 
     /// Ends the current round if all voters have answered or it has timed out, and returns the keys that are won.
@@ -514,7 +536,8 @@ impl Agreement {
             if self.own.is_returning || self.statements().any(|(_, it)| it.is_returning) {
                 self.round_began_at = now;
             }
-            if now < self.round_began_at + ROUND_TIMEOUT_MS {
+            let allowance = self.round_lag.saturating_mul(SLOW_ROUND_TRIPS * 1_000);
+            if now < (self.round_began_at + ROUND_TIMEOUT_MS).saturating_add(allowance) {
                 return None;
             }
             out.push(Action::WarnOfTimeout);
@@ -575,7 +598,7 @@ impl Agreement {
                 && self.statements().any(|(_, it)| it.is_defined_exclusive),
             own: self.own.owns,
             others: owners.filter(|(_, keys)| !keys.is_empty()).collect(),
-            is_overdue: self.claims_age >= OVERDUE_MS,
+            is_overdue: self.is_overdue(),
             has_sole_owner: self.statements().any(|(_, it)| it.is_sole),
             awaited,
             ungrouped: self.key_of_ungrouped(awaited, peers),

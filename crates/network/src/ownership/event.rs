@@ -90,6 +90,7 @@ pub struct LocalQueue {
     pub(super) forwarded: KeySet,
     pub(super) is_waiting: bool,
     pub(super) order_timeout: Option<u64>,
+    pub(super) lag: u64,
 }
 
 impl LocalQueue {
@@ -121,6 +122,12 @@ impl LocalQueue {
     #[must_use]
     pub fn with_exclusive_demand(self, exclusive_demand: BTreeSet<BrokerId>) -> Self {
         Self { exclusive_demand, ..self }
+    }
+
+    /// Sets the longest round-trip time of this broker's links, in milliseconds. A neighbour that hangs does not count.
+    #[must_use]
+    pub fn with_lag(self, lag: u64) -> Self {
+        Self { lag, ..self }
     }
 
     /// Sets whether a consumer is idle, here or at another broker. Unused groups are then released.

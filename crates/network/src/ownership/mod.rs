@@ -24,8 +24,8 @@
 //! The owner therefore asks for one round of answers before it releases the key.
 //!
 //! Availability comes first in three cases, in which a key can have two owners until they see each other's statements: an owner is
-//! unreachable for 5 seconds, a round is unanswered for 10 seconds in which no message is returning, or two brokers get a queue's first
-//! consumers at the same time.
+//! unreachable for 5 seconds, a round is unanswered for 10 seconds and four round trips of the slowest link while no message is returning,
+//! or two brokers get a queue's first consumers at the same time.
 //!
 //! # Driving it
 //! [`Agreements`] is a state machine without I/O and without a clock. For each queue that [`next_due`](Agreements::next_due)
@@ -192,6 +192,12 @@ impl Agreements {
     #[must_use]
     pub fn is_claiming(&self, queue: &str) -> bool {
         self.by_queue.get(queue).is_some_and(Agreement::is_claiming)
+    }
+
+    /// Whether the brokers are slow to agree on any queue. The reviews then need [`LocalQueue::with_lag`].
+    #[must_use]
+    pub fn have_overdue_claims(&self) -> bool {
+        self.by_queue.values().any(Agreement::is_overdue)
     }
 
     /// The other brokers at which relayed messages of a queue are in doubt, for operators.

@@ -52,6 +52,9 @@ pub struct Statement {
     /// Messages are on their way home from there, so no round times out.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(super) is_returning: bool,
+    /// The round-trip time of its slowest link in seconds, rounded up. It is stated for a slow link while another broker claims keys.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) lag: Option<u64>,
     /// Messages wait there for an unreachable broker.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(super) is_waiting: bool,
@@ -112,6 +115,7 @@ impl Statement {
                 branches: BTreeSet::new(),
                 recall: None,
                 is_returning: false,
+                lag: None,
                 ..whole
             };
             (part != Self::default()).then_some((broker, part))

@@ -233,6 +233,7 @@ const NETWORK_OWNERS: &str = "owners=network";
 /// Selectors are sorted, and releases 0.4 and 0.5 read the first one as the mode. So each flag must sort after `owners=`.
 const fn flag(feature: Feature) -> &'static str {
     match feature {
+        Feature::Ping => "ping=answered",
         Feature::Copies => "relay=withholds",
         Feature::Outages => "release=0.5",
         Feature::StandIn => "stand-in=wanted",

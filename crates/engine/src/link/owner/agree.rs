@@ -2,7 +2,7 @@
 //! The rules of the agreement are in `postroad_network::ownership`.
 
 use crate::broker::Broker;
-use crate::link::owner::{copies, doubt, entry, holding, home, relay, resend, stored, trail, wait};
+use crate::link::owner::{copies, doubt, entry, holding, home, lag, relay, resend, stored, trail, wait};
 use crate::link::routing::{demand, idle};
 use crate::link::{leaf, roster};
 use crate::scheduler::Task;
@@ -64,6 +64,9 @@ fn has_messages_elsewhere(state: &State, queue: StoreKey) -> bool {
 
 /// Reviews the queues that are due, and returns whether more are.
 pub(crate) fn review_due(broker: &mut Broker, is_tick: bool) -> bool {
+    if is_tick {
+        lag::tick(&mut broker.storage);
+    }
     let state = &mut broker.storage.state;
     state.links.agreements.resume_waiting();
     if is_tick {
@@ -149,7 +152,8 @@ pub(crate) fn review(broker: &mut Broker, name: &Arc<str>) {
     local = local.with_rerouted(rerouted.due - in_doubt.all).with_relayed_in_doubt(in_doubt.relayed);
     local = local
         .waiting(wait::observe(state, name, key, &peers))
-        .with_order_timeout(wait::own_timeout(state, key));
+        .with_order_timeout(wait::own_timeout(state, key))
+        .with_lag(state.links.lag);
     let have_claims = peers.have_claims();
     if have_claims || state.links.agreements.is_claiming(name) {
         let mut partners = key.map(|key| trail::partners(state, key)).unwrap_or_default();

@@ -7,7 +7,7 @@
 //! an owner changes, and `trail` has them returned before a route changes. `doubt` finds the keys whose messages can't
 //! return, `relay` those that an unreachable relay may hold, and `holding` those at an unreachable owner or on their way home.
 //! `resend` follows the messages that go round a lost relay, and `copies` their copies at that relay.
-//! `groups` narrows waits to groups, and `wait` limits and reports them.
+//! `groups` narrows waits to groups, and `wait` limits and reports them. `lag` measures slow links.
 //! `entry` remembers the entry brokers, and `stored` has the records of all this. This file applies the owners to dispatch.
 
 pub(crate) mod agree;
@@ -17,6 +17,7 @@ pub(crate) mod entry;
 pub(crate) mod groups;
 pub(crate) mod holding;
 pub(crate) mod home;
+pub(crate) mod lag;
 pub(crate) mod relay;
 pub(crate) mod resend;
 pub(crate) mod stop;

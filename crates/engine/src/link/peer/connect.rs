@@ -6,6 +6,7 @@ use crate::effect::{Effect, Step};
 use crate::engine::Engine;
 use crate::link::flow::sender;
 use crate::link::leaf;
+use crate::link::owner::lag::Probe;
 use crate::link::peer::identity::{check_login, mismatch};
 use crate::link::peer::{fencing, identity};
 use crate::link::routing::detour::Detours;
@@ -135,6 +136,8 @@ pub(crate) struct Link {
     pub(crate) controls_sent: u64,
     /// Control messages received on the current connection.
     pub(crate) controls_received: u64,
+    /// The measurement of the round-trip time on the current connection.
+    pub(crate) probe: Option<Probe>,
     /// The settings with which the latest call was made.
     called_with: Option<Arc<LinkSettings>>,
     /// The settings with which the present connection was made.
@@ -179,6 +182,7 @@ impl Link {
             repeats: 0,
             controls_sent: 0,
             controls_received: 0,
+            probe: None,
             called_with: None,
             connected_with: None,
             connected_at: 0,

@@ -7,7 +7,7 @@ use crate::broker::Broker;
 use crate::command::ConnId;
 use crate::engine::Engine;
 use crate::link::owner::relay::{self, Arrivals};
-use crate::link::owner::stop;
+use crate::link::owner::{lag, stop};
 use crate::link::peer::connect::Link;
 use crate::link::peer::explain;
 use crate::link::rebuilt;
@@ -46,6 +46,9 @@ pub(crate) enum Word {
     Stopping,
     /// The sender has no further question for a neighbour that stops.
     Settled,
+    /// The sender measures the round-trip time of the link.
+    Ping,
+    Pong,
 }
 
 /// A roster, with some of its filters.
@@ -220,6 +223,8 @@ pub(super) fn hear_keeping(engine: &mut Engine, conn: ConnId, text: &str) {
         Ok(Word::Arrived(reply)) => relay::hear_reply(&mut engine.broker, conn, reply),
         Ok(Word::Stopping) => stop::hear_stopping(engine.storage(), conn),
         Ok(Word::Settled) => stop::hear_settled(engine.storage(), conn),
+        Ok(Word::Ping) => say(engine.storage(), conn, &Word::Pong),
+        Ok(Word::Pong) => lag::hear_pong(&mut engine.broker.storage.state, conn),
         // Words of a later version are passed over.
         Err(error) => {
             tracing::debug!(%error, "failed to parse a peer's status update about publications stored for offline brokers");

@@ -1,0 +1,53 @@
+//! A claim outwaits a slow link, and not a broker that hangs (NET-1304).
+
+use super::meaning::{linked, play};
+use super::network::Network;
+use super::rerouting::texts;
+
+/// A row of brokers. Messages 1 and 2 of `a` are at the last one, whose consumer has left, and whose line now has a backlog of other
+/// messages. Then `a` claims the queue.
+fn claim_behind_backlog(length: usize) -> Network {
+    let mut net = linked(&Vec::from_iter((1..length).map(|to| (to - 1, to))));
+    let last = ["a", "b", "c", "d"][length - 1];
+    play(&mut net, &format!("a{last}: queue jobs exclusive=true; queue bulk\na: consume X bulk"));
+    play(&mut net, &format!("{last}: consume L jobs credit=0\na: publish jobs 1 2\n{last}: close L\npass 2"));
+    (net.stalled, net.is_mute) = (Some(length - 1), true);
+    play(&mut net, &format!("{last}: publish bulk 100..140\na: consume A jobs; publish jobs 3"));
+    net
+}
+
+/// The stalled broker's line carries one frame a second.
+fn trickle(net: &mut Network, seconds: usize) {
+    for _ in 0..seconds {
+        let (slow, mut behind) = (net.stalled.take().unwrap(), std::mem::take(&mut net.held));
+        net.held.extend(behind.drain(..behind.len().min(1)));
+        net.carry_out(slow);
+        (net.stalled, net.held) = (Some(slow), behind);
+        play(net, "pass 1");
+    }
+}
+
+#[test]
+fn a_claim_waits_for_an_answer_behind_a_backlog_on_any_link() {
+    for length in 2..=4 {
+        let mut net = claim_behind_backlog(length);
+        trickle(&mut net, 35);
+        play(&mut net, "a: got A =");
+        net.stalled = None;
+        play(&mut net, "pass 1");
+        assert_eq!(texts(&net, 0, "A"), ["1", "2", "3"], "{length} brokers");
+    }
+}
+
+#[test]
+fn a_claim_waits_ten_seconds_for_a_link_that_carries_nothing() {
+    let mut net = claim_behind_backlog(2);
+    play(&mut net, "pass 9\na: got A =\npass 2\na: got A = 3");
+}
+
+#[test]
+fn a_claim_ends_if_a_slow_link_stops() {
+    let mut net = claim_behind_backlog(2);
+    trickle(&mut net, 8);
+    play(&mut net, "pass 10\na: got A =\npass 60\na: got A = 3");
+}
