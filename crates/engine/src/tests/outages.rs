@@ -145,6 +145,27 @@ fn an_isolated_broker_keeps_its_later_messages_from_its_own_consumers() {
 }
 
 #[test]
+fn an_isolated_broker_waits_for_messages_that_a_former_owner_has_passed_on() {
+    for (settings, facts) in KEYS {
+        let mut net = linked(&[(0, 1), (1, 2)]);
+        play(&mut net, &format!("abc: queue jobs {settings}\nb: consume B jobs credit=1"));
+        play(&mut net, &format!("a: publish jobs 0..2{facts}\nb: got B = 0; ack B 0"));
+        stop(&mut net, 0);
+        play(
+            &mut net,
+            "b: close B\nc: consume C jobs credit=1\npass 9\nc: got C = 1; ack C 1; stored jobs = 2",
+        );
+        net.down = None;
+        play(&mut net, "pass 70");
+        stop(&mut net, 0);
+        play(&mut net, &format!("c: close C\na: consume A jobs; publish jobs 3{facts}\npass 9\na: got A ="));
+        net.down = None;
+        play(&mut net, "pass 70");
+        assert_eq!(texts(&net, 0, "A"), ["2", "3"]);
+    }
+}
+
+#[test]
 fn keys_whose_messages_were_consumed_fail_over() {
     let mut net = star();
     play(&mut net, "acd: queue jobs; queue solo exclusive=true\nc: consume C jobs; consume S solo");

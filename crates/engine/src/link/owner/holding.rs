@@ -462,17 +462,20 @@ pub(super) fn answer(
             keys = without_keys_of(state, keys, store.log.from(0).map(|entry| entry.event()), has_passed);
         }
     }
+    // The owner may have changed since the messages came here.
+    let is_asked = |it: &Holding| match question.target {
+        Target::Owner(_) => it.home().is_none(),
+        Target::Home(_) => it.target == question.target,
+    };
     let further = links.holdings.of(queue).filter(|it| {
         !(it.keys & keys).is_empty()
-            && it.home().map_or(it.target == question.target, |home| counts(home))
+            && it.home().map_or_else(|| is_asked(it), |home| counts(home))
             && !is_passed(&it.to)
     });
     let further: Vec<&Holding> = further.collect();
     // Successive questions take the routes in turns.
     let turn = usize::try_from(question.number.1).unwrap_or(0) % further.len().max(1);
-    let next = further
-        .get(turn)
-        .filter(|it| it.target == question.target && question.is_direct && path.len() < MAX_PATH);
+    let next = further.get(turn).filter(|it| is_asked(it) && question.is_direct && path.len() < MAX_PATH);
     let next = next.and_then(|it| {
         Some((*it, *links.named_brokers.get(&it.to).filter(|to| links.conn_to(**to).is_some())?))
     });
