@@ -15,6 +15,7 @@ pub(crate) const LONG: &[(&str, &str)] = &[
     ("sim operators", "--operators --operations 100 --runs 200"),
     ("sim topics", "--topics --runs 500"),
     ("sim branches", "--branches --operations 600 --runs 300"),
+    ("sim outages", "--outages --operations 20 --runs 500"),
     ("sim cluster 1/2", "--cluster --runs 250"),
     ("sim cluster 2/2", "--cluster --seed 251 --runs 250"),
     ("sim sites", "--sites --runs 600"),

@@ -10,8 +10,8 @@ use std::process::ExitCode;
 
 const USAGE: &str = "\
 usage: postroad-sim [--seed N] [--operations N] [--runs N] [--compatibility VALUE] [--features LIST]
-                    [--links] [--three] [--shares] [--operators] [--branches] [--topics] [--cluster] [--sites] [--disks]
-                    [--maintenance] [--plain] [--twin] [--keep-going] [--trace N] [--sabotage BUG]
+                    [--links] [--three] [--shares] [--operators] [--branches] [--outages] [--topics] [--cluster] [--sites]
+                    [--disks] [--maintenance] [--plain] [--twin] [--keep-going] [--trace N] [--sabotage BUG]
 
   --seed N         the first seed (default 1); each further run takes the next one
   --operations N   operations of a run (default 2000)
@@ -22,6 +22,7 @@ usage: postroad-sim [--seed N] [--operations N] [--runs N] [--compatibility VALU
   --links          two brokers with links between them; --three: three in a row; --shares: five with three equal ways
   --operators      four brokers that are renamed, replaced, restored, copied and retired; 100 operations are a long history
   --branches       two hubs and three branches, whose consumers of groups, exclusive queues and virtual topics move about
+  --outages        three brokers in a row with a backlog of groups and of an exclusive queue; an operation is one short outage
   --topics         users who publish to topics and subscribe to filters, while their rights change
   --cluster        three members in the place of the one broker
   --sites          a cluster at two sites, with planned switches (counted as stops) and forced ones (as starts on another folder)
@@ -159,6 +160,7 @@ fn read(mut words: impl Iterator<Item = String>) -> Result<Arguments, String> {
             }
             "--features" => arguments.features = Some(Features::parse(&words.next().unwrap_or_default())?),
             "--branches" => arguments.run = network::run_branches,
+            "--outages" => arguments.run = network::run_outages,
             "--shares" => arguments.run = network::run_shares,
             "--operators" => arguments.run = network::run_operators,
             "--links" => arguments.run = network::run,

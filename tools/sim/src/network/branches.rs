@@ -153,7 +153,7 @@ fn operate(network: &mut Network, plan: &Plan) {
     }
 }
 
-fn attach(client: &mut Client, name: &str, credit: u64) {
+pub(super) fn attach(client: &mut Client, name: &str, credit: u64) {
     let place = Place::Queue(name.into());
     if !client.has_link_to(&place) {
         client.attach_receiver(Wanted { second: true, ..Wanted::at(place) });
@@ -162,7 +162,7 @@ fn attach(client: &mut Client, name: &str, credit: u64) {
 }
 
 /// A consumer accepts all that it holds, and grants credit.
-fn accept(network: &mut Network, at: usize, receiver: usize, credit: u64) {
+pub(super) fn accept(network: &mut Network, at: usize, receiver: usize, credit: u64) {
     let Some((client, _)) = &mut network.seats[at].live else { return };
     let accepted = client.settle(receiver, 0, usize::MAX, &DeliveryState::Accepted);
     client.credit(receiver, credit, false);
@@ -253,7 +253,7 @@ fn drain(network: &mut Network, plan: &Plan, check: Check) -> Result<(), Violati
     checked
 }
 
-fn check_drained(network: &mut Network) -> Result<(), Violation> {
+pub(super) fn check_drained(network: &mut Network) -> Result<(), Violation> {
     let Network { deliveries: Some(deliveries), accounts, nodes, .. } = network else { return Ok(()) };
     let has_lost_hub = nodes.iter().any(|node| node.broker.is_none());
     let is_dead_letter = |name: &str| has_lost_hub && name == DEAD_LETTERS;

@@ -48,11 +48,17 @@ pub(crate) fn queue(name: &str) -> Request {
     Request::PutQueue { name: name.into(), settings: QueueSettings::default(), force: false }
 }
 
-pub(super) fn link(to: &str, cost: u16) -> Request {
+pub(super) fn link_settings(to: &str, cost: u16) -> LinkSettings {
     let backoff = Backoff { first: 50, max: 400, ..Backoff::default() };
     let address = vec![format!("amqp://{to}")];
-    let settings = LinkSettings { to: to.into(), address, backoff, cost, ..LinkSettings::default() };
-    Request::PutDefinition { name: to.into(), definition: Definition::Link(Box::new(settings)) }
+    LinkSettings { to: to.into(), address, backoff, cost, ..LinkSettings::default() }
+}
+
+pub(super) fn link(to: &str, cost: u16) -> Request {
+    Request::PutDefinition {
+        name: to.into(),
+        definition: Definition::Link(Box::new(link_settings(to, cost))),
+    }
 }
 
 fn join(start: Start) -> Request {

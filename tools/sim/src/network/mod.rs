@@ -4,7 +4,7 @@
 //! `node` is a broker with its disk, `wire` a connection between two; `history` is what happens and what must come of it;
 //! `custody` checks every step; `copies` are restores from old copies, `sabotage` is bugs that must be found.
 //! `shares` is another network, with equal ways. `operators` is one whose brokers are renamed, replaced and retired, with a `ledger` of all messages.
-//! `branches` has hubs and leaves whose consumers move about, and `deliveries` checks what these get.
+//! `branches` has hubs and leaves whose consumers move about, and `deliveries` checks what these get. `outages` is a row with a deep backlog.
 
 mod branches;
 mod copies;
@@ -14,6 +14,7 @@ pub(crate) mod history;
 mod ledger;
 pub(crate) mod node;
 mod operators;
+mod outages;
 mod sabotage;
 mod shares;
 mod wire;
@@ -115,6 +116,12 @@ pub fn run_operators(plan: &Plan) -> Outcome {
 #[must_use]
 pub fn run_branches(plan: &Plan) -> Outcome {
     run_on(plan, branches::NAMES, branches::play)
+}
+
+/// The same for three brokers in a row with a deep backlog and many short outages.
+#[must_use]
+pub fn run_outages(plan: &Plan) -> Outcome {
+    run_on(plan, outages::NAMES, outages::play)
 }
 
 type Play = fn(&mut Network, &Plan) -> Result<(), Violation>;

@@ -445,7 +445,7 @@ impl Intake<'_> {
                 copies::note_stored(&mut self.broker.storage, store, id);
             }
             if is_returning {
-                home::note_passing(&mut self.broker.storage.state, store, id);
+                home::note_passing(&mut self.broker.storage, store, id);
             }
         }
         if let (Arrival::Stored(_), Some(origin), Some(log)) = (&arrival, origin, self.state().fanout.log) {

@@ -275,6 +275,7 @@ fn perform_actions(broker: &mut Broker, circle: &BTreeSet<BrokerId>, waiting: (K
             (Action::Assign(assignment), Some(key)) => assign(broker, key, *assignment, waiting),
             (Action::ForgetRoutes(keys), Some(key)) => {
                 state.links.holdings.ask_soon(&name, keys);
+                home::forget_homes(&mut broker.storage, &name, keys);
                 trail::forget(broker, key, keys);
             }
             (Action::ForgetRoutes(keys), None) => state.links.holdings.ask_soon(&name, keys),
@@ -315,9 +316,7 @@ fn send_home(
     let mut sweep = broker.storage.state.links.sweeps.remove(name).unwrap_or_default();
     let is_complete = sweep.go_on(broker, key, keys, circle);
     let state = &mut broker.storage.state;
-    // A subscriber does not wait for a broker that hangs (NS-1).
-    let awaits_all = relay::is_strict(state) && topics_of_queue(name).is_none();
-    let is_returning = !is_complete && (awaits_all || sweep.is_moving());
+    let is_returning = !is_complete && (home::awaits_all(state, name) || sweep.is_moving());
     let event = Event::SentHome { is_complete, is_returning, moves: sweep.moves };
     state.links.agreements.handle(name, event, state.now.mono);
     state.links.sweeps.insert(Arc::clone(name), sweep);

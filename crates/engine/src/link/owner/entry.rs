@@ -118,7 +118,7 @@ fn forget(storage: &mut Storage, queue: StoreKey, brokers: &[BrokerId]) {
 pub(crate) fn forget_all(storage: &mut Storage, queue: StoreKey) {
     if let Some(name) = storage.state.store(queue).map(|store| Arc::clone(&store.name)) {
         stored::set_last_owned(storage, &name, KeySet::default());
-        home::forget_homes(storage, &name);
+        home::forget_homes(storage, &name, KeySet::all());
     }
     let known = storage.state.links.entry_brokers.get(&queue).into_iter().flat_map(BTreeMap::keys);
     let brokers: Vec<BrokerId> = known.copied().collect();

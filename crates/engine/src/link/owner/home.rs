@@ -14,7 +14,7 @@ use crate::link::flow::{Outflow, receive, transit};
 use crate::link::leaf;
 use crate::link::owner::doubt::{RESOLVE, Stuck};
 use crate::link::owner::stored::{self, Fact};
-use crate::link::owner::{Owner, circle_of, copies, entry, key_of_ungrouped, resend, trail};
+use crate::link::owner::{Owner, circle_of, copies, entry, key_of_ungrouped, relay, resend, trail};
 use crate::link::peer::connect::Link;
 use crate::link::routing::{demand, no_route, replay};
 use crate::scheduler::Task;
@@ -23,6 +23,7 @@ use crate::storage::Storage;
 use crate::store::Store;
 use crate::store::event_log::Hold;
 use crate::store::origins::Verdict;
+use postroad_model::definition::topics_of_queue;
 use postroad_model::id::{BrokerId, EventId, FlowKey, Origin, StoreKey, StoreUid};
 use postroad_model::refusal::Refusal;
 use postroad_model::transit::{Destination, Transit};
@@ -56,7 +57,8 @@ pub(crate) struct Sweep {
     excused: usize,
     /// The names of the homes that were unreachable, by transmission queue. They stay until its messages have left.
     absent: BTreeMap<StoreKey, BTreeSet<String>>,
-    /// The entry brokers to which sweeps that are not complete have sent messages, with the keys of those sweeps. They are on disk.
+    /// The entry brokers to which messages have gone home from here or through here, with the keys whose sweeps are not complete.
+    /// They are on disk.
     homes: BTreeMap<BrokerId, KeySet>,
     /// Messages that were sent or passed home.
     pub(super) moves: u64,
@@ -251,16 +253,22 @@ impl Sweep {
         let store = &state.stores[key];
         let extra =
             homeward(store.log[id].event(), Destination { store: store.name.to_string(), broker: name });
-        let begun = self.homes.entry(home).or_default();
-        if !(self.keys - *begun).is_empty() {
-            *begun = *begun | self.keys;
-            let record = stored::record(&store.name, Fact::PartlyReturned { home }, *begun);
-            stored::write(&mut broker.storage, [record]);
-        }
+        self.note_home(&mut broker.storage, key, home, self.keys);
         self.note(over, replay::move_message(broker, (key, id), over, extra));
         if !is_there {
             // The next review excuses it.
             broker.storage.work.schedule(Task::Talk);
+        }
+    }
+
+    /// Messages of these keys go home, and later ones may still be here.
+    fn note_home(&mut self, storage: &mut Storage, queue: StoreKey, home: BrokerId, keys: KeySet) {
+        let begun = self.homes.entry(home).or_default();
+        if !(keys - *begun).is_empty() {
+            *begun = *begun | keys;
+            let record =
+                stored::record(&storage.state.stores[queue].name, Fact::PartlyReturned { home }, *begun);
+            stored::write(storage, [record]);
         }
     }
 
@@ -307,10 +315,22 @@ pub(super) fn forget(storage: &mut Storage, queue: &Arc<str>) {
     }
 }
 
-/// Forgets the incomplete sweeps of a queue that is deleted.
-pub(super) fn forget_homes(storage: &mut Storage, queue: &Arc<str>) {
+/// Whether a claim waits until all messages of a queue are home. A subscriber does not wait for a broker that hangs (NS-1).
+pub(super) fn awaits_all(state: &State, queue: &str) -> bool {
+    relay::is_strict(state) && topics_of_queue(queue).is_none()
+}
+
+/// The keys of which earlier messages have gone home, while later ones may still be here. If their claim ends before these have
+/// followed, as when the claimant is cut off, the keys wait for a recall.
+pub(super) fn partly_returned(state: &State, queue: &str) -> KeySet {
+    let sweep = state.links.sweeps.get(queue).filter(|it| !it.homes.is_empty() && awaits_all(state, queue));
+    sweep.map(|sweep| KeySet::union(sweep.homes.values().copied())).unwrap_or_default()
+}
+
+/// Forgets that messages of these keys have partly gone home.
+pub(super) fn forget_homes(storage: &mut Storage, queue: &Arc<str>, keys: KeySet) {
     if let Some(mut sweep) = storage.state.links.sweeps.remove(queue) {
-        sweep.forget_homes(storage, queue, KeySet::all());
+        sweep.forget_homes(storage, queue, keys);
         storage.state.links.sweeps.insert(Arc::clone(queue), sweep);
     }
 }
@@ -532,13 +552,21 @@ pub(crate) fn pass_on_disk(broker: &mut Broker, over: StoreKey, event: &StoredEv
 }
 
 /// A message was stored in a transmission queue. If it is on its way home, it is followed.
-pub(crate) fn note_passing(state: &mut State, over: StoreKey, id: EventId) {
-    let Some(to) = state.stores[over].log.get(id).and_then(|entry| destination_of(entry.event())) else {
-        return;
-    };
-    if state.stores[over].is_transmission() {
-        state.links.sweeps.entry(to.store.as_str().into()).or_default().note(over, id);
+pub(crate) fn note_passing(storage: &mut Storage, over: StoreKey, id: EventId) {
+    let state = &mut storage.state;
+    let store = &state.stores[over];
+    let event = store.log.get(id).filter(|_| store.is_transmission()).map(|entry| entry.event());
+    let Some((event, to)) = event.and_then(|event| Some((event, destination_of(event)?))) else { return };
+    let name: Arc<str> = to.store.as_str().into();
+    let mut sweep = state.links.sweeps.remove(&name).unwrap_or_default();
+    sweep.note(over, id);
+    let home = state.links.named_brokers.get(to.broker.as_str()).copied();
+    if let Some((&queue, home)) = state.queues.get(&name).zip(home)
+        && let Some(key) = trail::key_in(state, queue, event)
+    {
+        sweep.note_home(storage, queue, home, sweep.keys | KeySet::of(key));
     }
+    storage.state.links.sweeps.insert(name, sweep);
 }
 
 /// The ticket of a message that leaves its home, if it may come back and has the origin of another store.

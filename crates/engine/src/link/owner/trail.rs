@@ -22,8 +22,8 @@ use crate::storage::Storage;
 use crate::store::Store;
 use postroad_model::definition::topics_of_queue;
 use postroad_model::id::{BrokerId, EventId, StoreKey};
-use postroad_network::ownership::{Assignment, GRACE_MS, KeySet, Peers, WHOLE_QUEUE};
-use postroad_record::Record;
+use postroad_network::ownership::{Assignment, GRACE_MS, KeySet, Peers, Votes, WHOLE_QUEUE};
+use postroad_record::{Record, StoredEvent};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -188,9 +188,13 @@ fn remote_keys(queue: &Store) -> KeySet {
 }
 
 fn key_of(state: &State, queue: StoreKey, id: EventId) -> Option<u16> {
-    let store = &state.stores[queue];
-    let queue = store.expect_queue();
-    queue.routes.owners.as_ref()?.key_of(queue, state.bodies.get(store.log[id].event().body))
+    key_in(state, queue, state.stores[queue].log[id].event())
+}
+
+/// The key that a message has in a queue, wherever it is stored.
+pub(super) fn key_in(state: &State, queue: StoreKey, event: &StoredEvent) -> Option<u16> {
+    let queue = state.stores[queue].expect_queue();
+    queue.routes.owners.as_ref()?.key_of(queue, state.bodies.get(event.body))
 }
 
 /// A neighbour that is no leaf has connected. Until its entries arrive, the table may not show that messages are returning from there.
@@ -236,6 +240,12 @@ pub(crate) fn check_crossing(
     let event = store.log[id].event();
     if is_held(state, store, event, key) {
         return Err(Wait::Key);
+    }
+    let unfinished = replay::passed(event).map(|_| home::partly_returned(state, &store.name));
+    if let Some(keys) = unfinished.filter(|keys| keys.has(key)) {
+        let wait = if is_awaited(state, store, key) { Wait::Queue } else { Wait::Key };
+        reroute(storage, queue, keys & remote_keys(store));
+        return Err(wait);
     }
     let Some(trails) = state.links.trails.get(&queue) else { return Ok(()) };
     if trails.blocked.has(key) {
@@ -390,11 +400,12 @@ pub(super) fn has_key(state: &State, queue: StoreKey, key: u16) -> bool {
         || state.links.holdings.keys(&state.stores[queue].name).has(key)
 }
 
-/// The keys whose messages may have reached a known other owner from here.
+/// The keys whose earlier messages may have reached a known other owner or their entry broker from here.
 pub(super) fn forwarded_keys(state: &State, queue: StoreKey) -> KeySet {
     let trails = state.links.trails.get(&queue).into_iter().flat_map(|trails| &trails.all);
     KeySet::union(trails.filter(|trail| trail.owner.is_some()).map(|trail| trail.keys))
         | state.links.holdings.keys(&state.stores[queue].name)
+        | home::partly_returned(state, &state.stores[queue].name)
 }
 
 /// The keys whose messages may be on the routes over some neighbours.
@@ -520,7 +531,7 @@ pub(super) fn ask_again_soon(storage: &mut Storage, Stuck { store, to, .. }: &St
 /// The keys of a queue whose messages may still be on a route that later ones do not take.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Rerouted {
-    /// Those that this broker owns. Its consumers wait.
+    /// Those for which the consumers here wait, if this broker owns them.
     pub(super) own: KeySet,
     /// Those that have waited long enough for a recall.
     pub(super) due: KeySet,
@@ -528,14 +539,15 @@ pub(super) struct Rerouted {
 
 /// Forgets the settled keys of a queue's trails, and returns those that need a recall.
 pub(super) fn review(broker: &mut Broker, queue: StoreKey) -> Rerouted {
-    remove(broker, queue, |trail, in_doubt| trail.settled - in_doubt);
+    remove(broker, queue, |trail, _, in_doubt| trail.settled - in_doubt);
+    let unfinished = home::partly_returned(&broker.storage.state, &broker.storage.state.stores[queue].name);
     let State { links, stores, now, .. } = &mut broker.storage.state;
+    let owned = stores[queue].expect_queue().routes.assignment().map(|it| *it.own()).unwrap_or_default();
     let (Some(trails), Some(network)) = (links.trails.get_mut(&queue), links.network.as_mut()) else {
-        return Rerouted::default();
+        return Rerouted { own: unfinished, due: unfinished & owned };
     };
     trails.rerouted = trails.rerouted & remote_keys(&stores[queue]);
-    let owned = stores[queue].expect_queue().routes.assignment().map(|it| *it.own()).unwrap_or_default();
-    let (mut own, mut early, mut intact) = (KeySet::default(), KeySet::default(), KeySet::default());
+    let (mut own, mut early, mut intact) = (unfinished & owned, KeySet::default(), KeySet::default());
     for trail in &trails.all {
         own = own | (trail.keys & owned);
         intact = intact | ((trail.keys & owned) - trail.reopened - trail.interrupted - trails.blocked);
@@ -558,7 +570,7 @@ pub(super) fn review(broker: &mut Broker, queue: StoreKey) -> Rerouted {
     let state = &broker.storage.state;
     let is_whole = !intact.is_empty()
         && (0..WHOLE_QUEUE).any(|key| intact.has(key) && is_awaited(state, &state.stores[queue], key));
-    Rerouted { own, due: if is_whole { due | (owned - early) } else { due } }
+    Rerouted { own: own | unfinished, due: if is_whole { due | (owned - early) } else { due } }
 }
 
 /// Forgets the trails of keys whose messages have left this broker for home. Those in doubt have not, and a relay may yet fail

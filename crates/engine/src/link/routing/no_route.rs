@@ -64,7 +64,7 @@ impl<'a> DeadEnds<'a> {
             .admit(next, Source::Rerouted, &Candidate::new(Body::Held(event.body), &Facts::of(&event)))
             .ok()?;
         let id = self.broker.store_event(next, event.body, &Facts::of(&event), Some(extra));
-        home::note_passing(&mut self.broker.storage.state, next, id);
+        home::note_passing(&mut self.broker.storage, next, id);
         self.broker.take_out(queue, &[event.id], Removal::Forwarded);
         Some(())
     }

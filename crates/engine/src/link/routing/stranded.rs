@@ -126,7 +126,7 @@ pub(crate) fn readdress(
     if here.storage.state.stores[next].is_transmission() {
         here.admit(next, Source::Rerouted, &Candidate::new(Body::Held(event.body), &Facts::of(event)))?;
         let id = here.store_event(next, event.body, &Facts::of(event), extra);
-        home::note_passing(&mut here.storage.state, next, id);
+        home::note_passing(&mut here.storage, next, id);
     } else {
         match here.arrive(next, &mut StoredEvent { extra, ..event.clone() }) {
             Arrival::Stored(_) | Arrival::Known { .. } => {}
