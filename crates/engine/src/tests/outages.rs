@@ -254,6 +254,23 @@ fn messages_stay_in_doubt_after_their_consumer_has_reconnected_or_their_relay_ha
     }
 }
 
+/// The relay `b` stops. `d` notices that at once, and `a` only after a script.
+fn lose_relay_unnoticed(net: &mut Network, script: &str) {
+    (net.down, net.barred) = (Some(1), None);
+    net.crash(1);
+    net.cut_at(&[1, 3]);
+    play(net, script);
+    net.cut_at(&[1]);
+}
+
+#[test]
+fn a_recall_without_the_lost_relay_holds_up_nothing_that_has_arrived() {
+    let mut net =
+        square_over_b("acd: queue jobs exclusive=true\nd: consume D jobs credit=0\na: publish jobs 1");
+    lose_relay_unnoticed(&mut net, "pass 7\na: publish jobs 2\npass 30\nd: stored jobs = 1");
+    play(&mut net, "pass 9\nd: stored jobs = 1 2");
+}
+
 #[test]
 fn a_relay_that_had_nothing_left_holds_up_nothing_after_a_restart() {
     let mut net = square_over_b(

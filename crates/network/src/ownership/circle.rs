@@ -104,12 +104,6 @@ impl Peers {
         self.watched_keys.get(&member).is_none_or(|watched| !(*watched & keys).is_empty())
     }
 
-    /// Whether another member makes or answers a claim.
-    #[must_use]
-    pub fn is_voting(&self, member: BrokerId) -> bool {
-        self.statements.get(&member).is_some_and(|it| it.claim.is_some() || !it.answers.is_empty())
-    }
-
     /// The other members that have kept returning messages for the broker of this name.
     #[must_use]
     pub fn returning_to(&self, name: &str) -> BTreeSet<BrokerId> {

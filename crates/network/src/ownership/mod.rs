@@ -40,6 +40,7 @@ mod key_set;
 mod statement;
 #[cfg(test)]
 mod tests;
+mod votes;
 
 pub use agreement::{DEPARTURE_MS, GRACE_MS};
 pub use assignment::{Assignment, Wishes};
@@ -47,6 +48,7 @@ pub use circle::{Mode, Peers, is_local};
 pub use event::{Action, Event, LocalQueue, Review};
 pub use key_set::{KeySet, WHOLE_QUEUE};
 pub use statement::{Rank, Statement};
+pub use votes::Votes;
 
 use crate::Name;
 use agreement::{Agreement, Rounds};

@@ -9,7 +9,7 @@ use crate::broker::Broker;
 use crate::command::ConnId;
 use crate::link::owner::doubt::Stuck;
 use crate::link::owner::resend::Verdicts;
-use crate::link::owner::{agree, circle_of, copies, holding, resend};
+use crate::link::owner::{agree, circle_of, copies, holding, home, resend};
 use crate::link::peer::connect::Link;
 use crate::link::routing::gossip::send_control;
 use crate::link::routing::hearsay::{self, Word};
@@ -130,6 +130,12 @@ impl Latest {
         self.unconfirmed.retain(|sent| !keys.has(sent.key));
     }
 
+    /// Keeps only what the relay has confirmed of these keys, because their messages may come home and be given again.
+    pub(super) fn keep_confirmed(&mut self, queue: &Store, keys: KeySet) {
+        self.follow_confirmations(queue);
+        self.forget(keys & self.unconfirmed.iter().map(|sent| sent.key).collect());
+    }
+
     /// The keys of which the relay may have the only copy of a message.
     fn confirmed_keys(&self) -> KeySet {
         self.origins.keys().map(|(key, _)| *key).collect()
@@ -196,6 +202,9 @@ pub(crate) struct Arrivals {
     /// Whether the reply has come over a link that may not carry the queue. It then removes no message.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     is_unverified: bool,
+    /// In a reply: no message that has left the queue for its entry broker is still on its way. Releases before 0.6 drop the flag.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    has_no_returns: bool,
 }
 
 /// Whether messages wait for an unreachable broker without a time limit.
@@ -382,6 +391,9 @@ pub(crate) fn hear_question(storage: &mut Storage, conn: ConnId, mut question: A
         let is_lacking =
             |origin: &mut Origin| state.judge_origin(&state.stores[queue], *origin) != Verdict::Duplicate;
         question.lacking = question.origins.extract_if(.., is_lacking).collect();
+        question.has_no_returns = is_strict(state)
+            && home::leaving(state, &question.queue).next().is_none()
+            && state.links.holdings.relays_of_returns(&question.queue).next().is_none();
         pass_reply(storage, question);
     }
 }
@@ -435,7 +447,10 @@ pub(crate) fn hear_reply(broker: &mut Broker, conn: ConnId, mut reply: Arrivals)
         trail.latest.retry.note_reply(ASK_AGAIN_MS);
         trail.latest.can_refuse |= !reply.lacking.is_empty();
         let (keys, ids) = trail.latest.confirm(&arrived, !reply.is_unverified);
-        trail.settled = trail.settled | (keys - trail.interrupted);
+        // A claim that the relay has missed matters only if the owner has sent these messages home again.
+        let uncertain =
+            if reply.has_no_returns { trail.interrupted & trail.reopened } else { trail.interrupted };
+        trail.settled = trail.settled | (keys - uncertain);
         forwarded.extend(ids.into_iter().filter(|id| is_given(&stores[queue], *id)));
     }
     forwarded.sort_unstable();

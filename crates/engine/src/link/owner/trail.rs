@@ -41,14 +41,14 @@ pub(super) struct Trail {
     pub(super) settled: KeySet,
     /// Those whose messages are going home through a relay. They are settled if it is still there when the claim ends.
     returning: KeySet,
-    /// Whether the relay has taken part in that claim.
-    has_voted: bool,
+    /// The claims in which the relay has taken part.
+    votes: Votes,
     /// The number of consecutive claims in which a reachable relay took no part, and the monotonic time of the last one.
     unanswered: (u32, u64),
     /// Those whose messages were interrupted on their way home. They need a recall even if the route stays the same.
     pub(super) interrupted: KeySet,
     /// Those that their owner held while it was unreachable. They need a recall if another broker owns them now.
-    reopened: KeySet,
+    pub(super) reopened: KeySet,
     pub(super) latest: Latest,
     /// The groups on a route over a relay, for the keys of which `latest` knows all messages.
     pub(super) groups: GroupFilter,
@@ -74,7 +74,7 @@ impl Trail {
             keys,
             settled: none,
             returning: none,
-            has_voted: false,
+            votes: Votes::default(),
             unanswered: (0, 0),
             interrupted: none,
             reopened: none,
@@ -102,18 +102,19 @@ impl Trail {
 
     /// Ends the return of the keys that nobody claims any more. `relay` is the neighbour, if it is in the circle.
     fn follow_return(&mut self, relay: Option<BrokerId>, peers: &Peers, own: KeySet, now: u64) {
-        self.has_voted = relay
-            .is_some_and(|relay| peers.is_voting(relay) || (self.has_voted && !self.returning.is_empty()));
+        if relay.is_none() {
+            self.votes = Votes::default();
+        }
+        let awaited = self.returning | self.interrupted;
+        let voted = relay.map(|it| self.votes.follow(peers, it, awaited)).unwrap_or_default();
         let ended = self.returning - relay.map(|it| peers.returning_from(it, own)).unwrap_or_default();
         self.returning = self.returning - ended;
-        if self.has_voted {
-            self.settled = self.settled | ended;
+        self.settled = self.settled | (ended & voted);
+        self.interrupted = self.interrupted | (ended - voted);
+        if relay.is_some() && !(ended - voted).is_empty() {
+            self.unanswered = (self.unanswered.0.saturating_add(1), now);
+        } else if !(ended & voted).is_empty() {
             self.unanswered.0 = 0;
-        } else {
-            self.interrupted = self.interrupted | ended;
-            if relay.is_some() && !ended.is_empty() {
-                self.unanswered = (self.unanswered.0.saturating_add(1), now);
-            }
         }
     }
 
@@ -447,6 +448,7 @@ pub(super) fn reopen(
     trail.settled = trail.settled - keys;
     trail.returning = trail.returning - keys;
     trail.reopened = trail.reopened | keys;
+    trail.votes.keep_only(trail.keys - keys);
     if !stores[queue].came_from.is_empty() {
         // This relay may have missed a claim, for which earlier messages than its own are still going home.
         trail.interrupted = trail.interrupted | keys;
@@ -599,13 +601,13 @@ pub(super) fn forget(broker: &mut Broker, queue: StoreKey, keys: KeySet) {
     };
     let relayed: Vec<_> =
         trails.all.iter().filter(awaits_relay).map(|it| (Arc::clone(&it.to), it.owner)).collect();
-    remove(broker, queue, |trail, in_doubt| {
+    remove(broker, queue, |trail, store, in_doubt| {
         let leaving = trail.keys & (keys - in_doubt);
         if !relayed.iter().any(|(to, owner)| *to == trail.to && *owner == trail.owner) {
             return leaving;
         }
         trail.returning = trail.returning | leaving;
-        trail.latest.forget(leaving);
+        trail.latest.keep_confirmed(store, leaving);
         trail.groups.remove(leaving);
         KeySet::default()
     });
@@ -614,8 +616,8 @@ pub(super) fn forget(broker: &mut Broker, queue: StoreKey, keys: KeySet) {
     }
 }
 
-/// Removes the keys that `select` returns from each trail of a queue. It also gets the trail's keys in doubt.
-fn remove(broker: &mut Broker, queue: StoreKey, select: impl Fn(&mut Trail, KeySet) -> KeySet) {
+/// Removes the keys that `select` returns from each trail of a queue. It also gets the queue, and the trail's keys in doubt.
+fn remove(broker: &mut Broker, queue: StoreKey, select: impl Fn(&mut Trail, &Store, KeySet) -> KeySet) {
     let State { links, stores, .. } = &mut broker.storage.state;
     let Some(trails) = links.trails.get_mut(&queue) else { return };
     let doubt = links.doubts.get(&stores[queue].name);
@@ -623,7 +625,7 @@ fn remove(broker: &mut Broker, queue: StoreKey, select: impl Fn(&mut Trail, KeyS
     trails.all.retain_mut(|trail| {
         let in_doubt =
             trails.blocked | doubt.map(|doubt| doubt.keys_on(queue, &trail.to)).unwrap_or_default();
-        let gone = select(trail, in_doubt) & trail.keys;
+        let gone = select(trail, &stores[queue], in_doubt) & trail.keys;
         if !gone.is_empty() {
             for keys in [
                 &mut trail.keys,

@@ -1,0 +1,104 @@
+//! The claims in which one relay has taken part. Only a vote for a key shows that the relay has sent its messages home.
+
+use super::statement::Round;
+use super::{KeySet, Peers};
+use postroad_model::id::BrokerId;
+use std::collections::BTreeMap;
+
+/// Rounds that are remembered. The oldest ones stay, because their answers arrive first.
+const MAX_ROUNDS: usize = 16;
+
+/// The votes of one other member.
+#[derive(Debug, Default)]
+pub struct Votes {
+    /// The keys of the rounds whose answers are awaited. Over a slow link, an answer can arrive long after its claim has ended.
+    rounds: BTreeMap<(BrokerId, Round), KeySet>,
+    keys: KeySet,
+}
+
+impl Votes {
+    /// Returns the keys for which `member` has voted. Votes for the `awaited` keys are kept from call to call, and the others count
+    /// only while the member states them.
+    pub fn follow(&mut self, peers: &Peers, member: BrokerId, awaited: KeySet) -> KeySet {
+        self.keep_only(awaited);
+        let mut current = BTreeMap::new();
+        for (claimant, statement) in &peers.statements {
+            current.extend(statement.claim.map(|claim| ((*claimant, claim.round), claim.keys)));
+        }
+        if let Some(statement) = peers.statements.get(&member) {
+            self.keys = self.keys | statement.claimed();
+            for answer in &statement.answers {
+                let round = (answer.to, answer.round);
+                let keys = current.get(&round).or_else(|| self.rounds.get(&round)).copied();
+                // This broker wins no claim without the answers of its neighbours.
+                self.keys =
+                    self.keys | if answer.to == peers.own { KeySet::all() } else { keys.unwrap_or_default() };
+                self.rounds.retain(|(claimant, round), _| *claimant != answer.to || *round > answer.round);
+            }
+        }
+        let room = MAX_ROUNDS.saturating_sub(self.rounds.len());
+        self.rounds.extend(current.into_iter().take(room));
+        self.keys
+    }
+
+    /// Forgets the votes for all other keys.
+    pub fn keep_only(&mut self, keys: KeySet) {
+        self.keys = self.keys & keys;
+        self.rounds.retain(|_, claimed| {
+            *claimed = *claimed & keys;
+            !claimed.is_empty()
+        });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::Statement;
+    use super::super::statement::{Answer, Claim};
+    use super::*;
+    use std::collections::BTreeSet;
+
+    const CLAIMANT: BrokerId = BrokerId([1; 16]);
+    const RELAY: BrokerId = BrokerId([2; 16]);
+
+    /// A claim with its round and key, and the round that the relay has answered.
+    fn peers(claim: Option<(u64, u16)>, answered: Option<u64>) -> Peers {
+        let claim = claim.map(|(round, key)| Claim { round: (0, round), keys: KeySet::of(key) });
+        let answers =
+            answered.iter().map(|round| Answer { to: CLAIMANT, round: (0, *round), moves: 0 }).collect();
+        Peers {
+            own: BrokerId([3; 16]),
+            circle: BTreeSet::new(),
+            branches: BTreeSet::new(),
+            bystanders: BTreeSet::new(),
+            watched_keys: BTreeMap::new(),
+            earlier: BTreeSet::new(),
+            statements: BTreeMap::from([
+                (CLAIMANT, Statement { claim, ..Statement::default() }),
+                (RELAY, Statement { answers, ..Statement::default() }),
+            ]),
+            is_announced: true,
+            is_passive: false,
+        }
+    }
+
+    #[test]
+    fn an_answer_counts_only_for_the_keys_of_its_round() {
+        let (mut votes, awaited) = (Votes::default(), KeySet::of(7));
+        assert_eq!(votes.follow(&peers(Some((1, 5)), Some(1)), RELAY, awaited), KeySet::of(5));
+        assert_eq!(votes.follow(&peers(Some((2, 7)), Some(1)), RELAY, awaited), KeySet::default());
+        assert_eq!(votes.follow(&peers(Some((2, 7)), Some(2)), RELAY, awaited), awaited);
+        assert_eq!(votes.follow(&peers(None, None), RELAY, awaited), awaited);
+        assert_eq!(votes.follow(&peers(None, None), RELAY, KeySet::default()), KeySet::default());
+    }
+
+    #[test]
+    fn an_answer_counts_however_many_rounds_it_lags() {
+        let (mut votes, awaited) = (Votes::default(), KeySet::of(7));
+        for round in 1..100 {
+            assert_eq!(votes.follow(&peers(Some((round, 7)), None), RELAY, awaited), KeySet::default());
+        }
+        assert_eq!(votes.rounds.len(), MAX_ROUNDS);
+        assert_eq!(votes.follow(&peers(None, Some(1)), RELAY, awaited), awaited);
+    }
+}
