@@ -343,10 +343,10 @@ fn a_leaf_keeps_the_order_while_its_hubs_are_cut_off_from_each_other() {
     passes(network::run_branches, of_seed(180, Plan { operations: 600, ..PLAN }));
 }
 
-/// Seed 93 interrupts the return of groups, and seed 204 that of an exclusive queue.
+/// Seed 93 interrupts the return of groups, and seed 195 that of an exclusive queue.
 #[test]
 fn a_relay_forwards_no_rest_of_a_backlog_that_has_partly_gone_home() {
-    for (seed, operations) in [(93, 8), (204, 11)] {
+    for (seed, operations) in [(93, 8), (195, 8)] {
         let profile = Profile { compatibility: Compatibility::V0_6, features: Features::NONE };
         passes(network::run_outages, Plan { seed, profile, operations, ..PLAN });
     }

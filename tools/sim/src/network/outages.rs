@@ -1,5 +1,7 @@
 //! Three brokers in a row under steady load, from the first to the last one. Short outages follow each other faster than the brokers
 //! can agree on owners, so a backlog builds up, and each outage meets it on its way. `deliveries` has the checks of messages.
+//!
+//! With an even seed the consumer moves among the brokers. The features make leaves of the first and the last one.
 
 use super::Network;
 use super::branches::{accept, attach, check_drained};
@@ -32,25 +34,35 @@ struct Load {
     messages: u64,
     /// The pieces of work in a tick, of all brokers, disks and lines together.
     work: u64,
+    /// The broker of the consumer.
+    consumer: usize,
 }
 
 /// A whole history. An operation is one outage.
 pub(super) fn play(network: &mut Network, plan: &Plan) -> Result<(), Violation> {
     let keeps_order = plan.profile.compatibility.has(Behaviour::OrderThroughOutages);
     network.deliveries = Some(Deliveries::new(keeps_order));
-    network.nodes[OWNER].settings().auto_create_queues = vec![">".into()];
+    network.choose_leaves(plan, &[ENTRY, OWNER]);
+    network.nodes.iter_mut().for_each(|node| node.settings().auto_create_queues = vec![">".into()]);
     (0..NAMES.len()).try_for_each(|at| network.start(at))?;
     define(network);
     wait(network, 6)?;
-    let load = Load { messages: 1 << network.random.below(4), work: 20 << network.random.below(4) };
+    let mut load =
+        Load { messages: 1 << network.random.below(4), work: 20 << network.random.below(4), consumer: OWNER };
     while network.tally.operations < plan.operations {
         network.tally.operations += 1;
+        if plan.seed.is_multiple_of(2) && network.random.one_in(3) {
+            if let Some((client, _)) = &mut network.seats[load.consumer].live {
+                (0..client.receivers.len()).rev().for_each(|receiver| drop(client.detach(receiver, true)));
+            }
+            load.consumer = network.random.index(NAMES.len());
+        }
         let calm = network.random.range(100, 1_000);
         run(network, load, calm)?;
         interrupt(network, load)?;
     }
     run(network, load, 1_000)?;
-    drain(network)
+    drain(network, load.consumer)
 }
 
 fn define(network: &mut Network) {
@@ -105,7 +117,7 @@ fn run(network: &mut Network, load: Load, ms: u64) -> Result<(), Violation> {
         network.now.mono += TICK_MS;
         network.now.wall += TICK_MS;
         (0..network.random.range(0, load.messages)).for_each(|_| produce(network));
-        consume(network);
+        consume(network, load.consumer);
         for _ in 0..load.work {
             let at = network.random.index(NAMES.len());
             match network.random.below(4) {
@@ -139,21 +151,21 @@ fn produce(network: &mut Network) {
     client.send(index, number, QUEUES[index], bytes, false);
 }
 
-fn consume(network: &mut Network) {
-    let Some((client, _)) = &mut network.seats[OWNER].live else { return connect(network, OWNER) };
+fn consume(network: &mut Network, at: usize) {
+    let Some((client, _)) = &mut network.seats[at].live else { return connect(network, at) };
     if client.is_ready() {
         QUEUES.iter().for_each(|name| attach(client, name, 0));
-        (0..QUEUES.len()).for_each(|receiver| accept(network, OWNER, receiver, 20));
+        (0..QUEUES.len()).for_each(|receiver| accept(network, at, receiver, 20));
     }
 }
 
 /// Nothing fails any more, and the consumer takes everything.
-fn drain(network: &mut Network) -> Result<(), Violation> {
+fn drain(network: &mut Network, at: usize) -> Result<(), Violation> {
     let mut checked = Ok(());
     for _ in 0..PATIENCE {
         for _ in 0..10 {
-            consume(network);
-            (0..QUEUES.len()).for_each(|receiver| accept(network, OWNER, receiver, 1_000));
+            consume(network, at);
+            (0..QUEUES.len()).for_each(|receiver| accept(network, at, receiver, 1_000));
             wait(network, 1)?;
         }
         settle(network)?;
