@@ -106,8 +106,8 @@ pub(crate) struct Links {
     pub(crate) hearsay: crate::link::routing::hearsay::Hearsay,
     /// The agreement about the owners of exclusive queues and groups.
     pub(crate) agreements: Agreements,
-    /// The longest round-trip time of a link in milliseconds, while a claim is overdue.
-    lag: u64,
+    /// The neighbours behind slow links with their round-trip times in milliseconds, while a claim is overdue.
+    lags: Vec<(BrokerId, u64)>,
     /// The progress of sending messages home, for queues that `agreements` knows.
     pub(crate) sweeps: BTreeMap<Arc<str>, owner::home::Sweep>,
     /// The routes that the messages of exclusive queues and groups have taken.

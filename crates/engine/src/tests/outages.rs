@@ -166,6 +166,15 @@ fn an_isolated_broker_waits_for_messages_that_a_former_owner_has_passed_on() {
 }
 
 #[test]
+fn a_former_owner_can_stop_while_the_new_one_has_a_backlog() {
+    let mut net = star();
+    play(&mut net, "acd: queue jobs exclusive=true\nc: consume C jobs credit=0\na: publish jobs 1");
+    play(&mut net, "c: close C\nd: consume D jobs credit=0\npass 15\nd: stored jobs = 1");
+    stop(&mut net, 2);
+    play(&mut net, "pass 7\na: publish jobs 2\npass 1\nd: stored jobs = 1 2");
+}
+
+#[test]
 fn keys_whose_messages_were_consumed_fail_over() {
     let mut net = star();
     play(&mut net, "acd: queue jobs; queue solo exclusive=true\nc: consume C jobs; consume S solo");

@@ -21,10 +21,9 @@ const RECALL_AGAIN_MS: u64 = 15_000;
 /// Milliseconds for which a broker states that its exclusive consumer has left. Its demand must be withdrawn well before.
 pub const DEPARTURE_MS: u64 = 1_000;
 
-/// A round-trip time in milliseconds as 4, 16, 64 or more seconds, if it is at least two. Each change of a statement adds to the traffic
-/// on the slow link.
-fn coarse_lag(lag: u64) -> Option<u64> {
-    (lag >= 2_000).then(|| 4_u64.pow((lag / 1_000).ilog(4) + 1))
+/// A round-trip time in milliseconds as 4, 16, 64 or more seconds. Each change of a statement adds to the traffic on the slow link.
+fn coarse_lag(lag: u64) -> u64 {
+    4_u64.pow((lag / 1_000).max(1).ilog(4) + 1)
 }
 
 /// The source of round numbers. It outlives the agreements, so that an old answer never matches a new claim.
@@ -180,11 +179,10 @@ impl Agreement {
         self.own.in_doubt = local.in_doubt;
         self.own.returning_to.clone_from(&local.returning_to);
         self.own.is_waiting = local.is_waiting;
-        let do_others_claim = self.statements().any(|(_, it)| it.claim.is_some());
-        self.own.lag =
-            coarse_lag(local.lag).filter(|_| do_others_claim).map(|lag| lag.max(self.own.lag.unwrap_or(0)));
+        let lag = local.lag.map(coarse_lag);
+        self.own.lag = lag.filter(|_| self.statements().any(|(_, it)| it.claim.is_some()));
         if self.own.claim.is_some() {
-            let lags = self.statements().filter_map(|(_, it)| it.lag).chain(coarse_lag(local.lag));
+            let lags = self.statements().filter_map(|(_, it)| it.lag).chain(lag);
             self.round_lag = lags.fold(self.round_lag, u64::max);
         }
         let do_others_wait = self.statements().any(|(_, it)| it.is_waiting || !it.in_doubt.is_empty());

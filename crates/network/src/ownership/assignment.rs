@@ -60,6 +60,11 @@ impl Assignment {
         self.others.iter().find(|(_, keys)| keys.has(key)).map(|(broker, _)| *broker)
     }
 
+    /// The other brokers that own keys, with these.
+    pub fn remote_owners(&self) -> impl Iterator<Item = (BrokerId, KeySet)> {
+        self.others.iter().copied()
+    }
+
     /// The number of groups' keys that another broker owns.
     #[must_use]
     pub fn key_count(&self, broker: BrokerId) -> usize {

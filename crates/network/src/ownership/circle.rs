@@ -4,6 +4,7 @@
 //! and waits for its answers. So in a circle with a broker of 0.3 it is a passive member: it answers claims and accepts offered
 //! groups, and forwards nothing that has no owner yet. Its own consumers ignore the owners.
 
+use super::statement::Claim;
 use super::{KeySet, Statement};
 use crate::{Capabilities, Key, Name, Network, Value};
 use postroad_model::compatibility::{Behaviour, Compatibility};
@@ -53,6 +54,8 @@ pub struct Peers {
     pub(super) earlier: BTreeSet<BrokerId>,
     /// The statements of the other members. An unreadable one counts as absent.
     pub(super) statements: BTreeMap<BrokerId, Statement>,
+    /// The claim that this broker has published.
+    pub(super) own_claim: Option<Claim>,
     /// Whether any other broker has a statement, inside or outside the circle.
     pub(super) is_announced: bool,
     /// Whether this broker asks for nothing on behalf of its consumers.
@@ -102,6 +105,13 @@ impl Peers {
     /// Whether a member may be sending messages of any of these keys.
     pub(super) fn may_send(&self, member: BrokerId, keys: KeySet) -> bool {
         self.watched_keys.get(&member).is_none_or(|watched| !(*watched & keys).is_empty())
+    }
+
+    /// The longest round-trip time among those of the neighbours that claims reach.
+    #[must_use]
+    pub fn longest_lag(&self, lags: &[(BrokerId, u64)]) -> Option<u64> {
+        let is_reached = |it: &BrokerId| self.circle.contains(it) && !self.bystanders.contains(it);
+        lags.iter().filter(|(neighbour, _)| is_reached(neighbour)).map(|(_, lag)| *lag).max()
     }
 
     /// The other members that have kept returning messages for the broker of this name.
@@ -187,6 +197,10 @@ impl Network {
             statements.values_mut().for_each(|it| it.owns = it.owns & current);
         }
         let own = self.own;
+        let own_claim = match self.wide.entries.get(own, &key) {
+            Some(Value::Owner(it)) => it.claim,
+            _ => None,
+        };
         Peers {
             own,
             circle,
@@ -195,6 +209,7 @@ impl Network {
             watched_keys,
             earlier,
             statements,
+            own_claim,
             is_announced,
             is_passive,
         }

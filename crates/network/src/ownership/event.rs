@@ -90,7 +90,7 @@ pub struct LocalQueue {
     pub(super) forwarded: KeySet,
     pub(super) is_waiting: bool,
     pub(super) order_timeout: Option<u64>,
-    pub(super) lag: u64,
+    pub(super) lag: Option<u64>,
 }
 
 impl LocalQueue {
@@ -124,9 +124,9 @@ impl LocalQueue {
         Self { exclusive_demand, ..self }
     }
 
-    /// Sets the longest round-trip time of this broker's links, in milliseconds. A neighbour that hangs does not count.
+    /// Sets the round-trip time of this broker's slowest link in milliseconds, if it is slow. A neighbour that hangs does not count.
     #[must_use]
-    pub fn with_lag(self, lag: u64) -> Self {
+    pub fn with_lag(self, lag: Option<u64>) -> Self {
         Self { lag, ..self }
     }
 

@@ -5,7 +5,7 @@ use super::{KeySet, Peers};
 use postroad_model::id::BrokerId;
 use std::collections::BTreeMap;
 
-/// Rounds that are remembered. The oldest ones stay, because their answers arrive first.
+/// Rounds that are remembered for each claimant. The oldest ones stay, because their answers arrive first.
 const MAX_ROUNDS: usize = 16;
 
 /// The votes of one other member.
@@ -21,23 +21,24 @@ impl Votes {
     /// only while the member states them.
     pub fn follow(&mut self, peers: &Peers, member: BrokerId, awaited: KeySet) -> KeySet {
         self.keep_only(awaited);
-        let mut current = BTreeMap::new();
-        for (claimant, statement) in &peers.statements {
-            current.extend(statement.claim.map(|claim| ((*claimant, claim.round), claim.keys)));
-        }
+        let claims = peers.statements.iter().map(|(claimant, it)| (*claimant, it.claim));
+        let claims = claims.chain([(peers.own, peers.own_claim)]);
+        let current: BTreeMap<_, _> =
+            claims.filter_map(|(claimant, it)| Some(((claimant, it?.round), it?.keys))).collect();
         if let Some(statement) = peers.statements.get(&member) {
             self.keys = self.keys | statement.claimed();
             for answer in &statement.answers {
                 let round = (answer.to, answer.round);
                 let keys = current.get(&round).or_else(|| self.rounds.get(&round)).copied();
-                // This broker wins no claim without the answers of its neighbours.
-                self.keys =
-                    self.keys | if answer.to == peers.own { KeySet::all() } else { keys.unwrap_or_default() };
+                self.keys = self.keys | keys.unwrap_or_default();
                 self.rounds.retain(|(claimant, round), _| *claimant != answer.to || *round > answer.round);
             }
         }
-        let room = MAX_ROUNDS.saturating_sub(self.rounds.len());
-        self.rounds.extend(current.into_iter().take(room));
+        for (round, keys) in current {
+            if self.rounds.keys().filter(|(claimant, _)| *claimant == round.0).count() < MAX_ROUNDS {
+                self.rounds.insert(round, keys);
+            }
+        }
         self.keys
     }
 
@@ -77,6 +78,7 @@ mod tests {
                 (CLAIMANT, Statement { claim, ..Statement::default() }),
                 (RELAY, Statement { answers, ..Statement::default() }),
             ]),
+            own_claim: None,
             is_announced: true,
             is_passive: false,
         }

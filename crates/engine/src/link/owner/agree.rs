@@ -153,7 +153,7 @@ pub(crate) fn review(broker: &mut Broker, name: &Arc<str>) {
     local = local
         .waiting(wait::observe(state, name, key, &peers))
         .with_order_timeout(wait::own_timeout(state, key))
-        .with_lag(state.links.lag);
+        .with_lag(peers.longest_lag(&state.links.lags));
     let have_claims = peers.have_claims();
     if have_claims || state.links.agreements.is_claiming(name) {
         let mut partners = key.map(|key| trail::partners(state, key)).unwrap_or_default();

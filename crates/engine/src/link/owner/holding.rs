@@ -18,7 +18,7 @@ use crate::state::State;
 use crate::storage::Storage;
 use crate::topic::receipts::MAX_PATH;
 use postroad_model::id::{BrokerId, EventId, FlowKey, StoreKey};
-use postroad_network::ownership::{GRACE_MS, KeySet, WHOLE_QUEUE};
+use postroad_network::ownership::{Assignment, GRACE_MS, KeySet, WHOLE_QUEUE};
 use postroad_record::{Record, StoredEvent};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -58,6 +58,8 @@ struct Holding {
     unshared_since: Option<u64>,
     /// Whether the broker that may hold them was unreachable at the last review.
     is_in_doubt: bool,
+    /// The keys that it had at such a review. They may have got another owner, and their messages may have gone there.
+    unwatched: KeySet,
 }
 
 impl Holding {
@@ -73,6 +75,7 @@ impl Holding {
             pause: ASK_AGAIN_MS,
             unshared_since: None,
             is_in_doubt: false,
+            unwatched: KeySet::default(),
         }
     }
 
@@ -343,6 +346,7 @@ pub(super) fn review(
                 let is_there = is_there && (!holding.is_in_doubt || circle.contains(&owner));
                 let was_in_doubt = std::mem::replace(&mut holding.is_in_doubt, !is_there);
                 if !is_there {
+                    holding.unwatched = holding.keys;
                     in_doubt.all = in_doubt.all | (holding.keys - (holding.groups.keys() & KeySet::groups()));
                 } else if let Some(key) = key.filter(|_| was_in_doubt) {
                     trail::reopen(storage, key, neighbour.map(|_| &holding.to), owner, holding.keys);
@@ -462,20 +466,17 @@ pub(super) fn answer(
             keys = without_keys_of(state, keys, store.log.from(0).map(|entry| entry.event()), has_passed);
         }
     }
-    // The owner may have changed since the messages came here.
-    let is_asked = |it: &Holding| match question.target {
-        Target::Owner(_) => it.home().is_none(),
-        Target::Home(_) => it.target == question.target,
-    };
     let further = links.holdings.of(queue).filter(|it| {
         !(it.keys & keys).is_empty()
-            && it.home().map_or_else(|| is_asked(it), |home| counts(home))
+            && it.home().map_or(it.target == question.target, |home| counts(home))
             && !is_passed(&it.to)
     });
     let further: Vec<&Holding> = further.collect();
     // Successive questions take the routes in turns.
     let turn = usize::try_from(question.number.1).unwrap_or(0) % further.len().max(1);
-    let next = further.get(turn).filter(|it| is_asked(it) && question.is_direct && path.len() < MAX_PATH);
+    let next = further
+        .get(turn)
+        .filter(|it| it.target == question.target && question.is_direct && path.len() < MAX_PATH);
     let next = next.and_then(|it| {
         Some((*it, *links.named_brokers.get(&it.to).filter(|to| links.conn_to(**to).is_some())?))
     });
@@ -507,9 +508,17 @@ pub(super) fn hear_reply(storage: &mut Storage, queue: &str, reply: &Question) {
     }
     holding.keys = holding.keys - done;
     holding.groups.remove(done);
+    let unwatched = holding.unwatched & done;
+    holding.unwatched = holding.unwatched - done;
     let (record, to) = (holding.record(queue), Arc::clone(&holding.to));
     if let (Target::Owner(owner), Some(&key)) = (question.target, state.queues.get(queue)) {
         trail::settle(state, key, &to, owner, done - reply.on_trails);
+        let assignment = state.stores[key].expect_queue().routes.assignment();
+        let heirs = assignment.into_iter().flat_map(Assignment::remote_owners).filter(|(it, _)| *it != owner);
+        let heirs = heirs.map(|(heir, keys)| (heir, keys & unwatched)).filter(|(_, keys)| !keys.is_empty());
+        for (heir, keys) in heirs.collect::<Vec<_>>() {
+            add(storage, &queue.into(), &to, Target::Owner(heir), Given::Keys(keys));
+        }
     }
     stored::write(storage, [record]);
     storage.state.links.agreements.mark_due(queue.into());

@@ -263,11 +263,14 @@ impl Sweep {
 
     /// Messages of these keys go home, and later ones may still be here.
     fn note_home(&mut self, storage: &mut Storage, queue: StoreKey, home: BrokerId, keys: KeySet) {
-        let begun = self.homes.entry(home).or_default();
-        if !(keys - *begun).is_empty() {
-            *begun = *begun | keys;
-            let record =
-                stored::record(&storage.state.stores[queue].name, Fact::PartlyReturned { home }, *begun);
+        let begun = self.homes.get(&home).copied().unwrap_or_default();
+        if !(keys - begun).is_empty() {
+            self.homes.insert(home, begun | keys);
+            let record = stored::record(
+                &storage.state.stores[queue].name,
+                Fact::PartlyReturned { home },
+                begun | keys,
+            );
             stored::write(storage, [record]);
         }
     }
@@ -320,11 +323,12 @@ pub(super) fn awaits_all(state: &State, queue: &str) -> bool {
     relay::is_strict(state) && topics_of_queue(queue).is_none()
 }
 
-/// The keys of which earlier messages have gone home, while later ones may still be here. If their claim ends before these have
-/// followed, as when the claimant is cut off, the keys wait for a recall.
-pub(super) fn partly_returned(state: &State, queue: &str) -> KeySet {
+/// The keys of which earlier messages have gone home to some entry brokers, while later ones may still be here. If their claim ends
+/// before these have followed, as when the claimant is cut off, they wait for a recall.
+pub(super) fn partly_returned(state: &State, queue: &str, is_meant: impl Fn(BrokerId) -> bool) -> KeySet {
     let sweep = state.links.sweeps.get(queue).filter(|it| !it.homes.is_empty() && awaits_all(state, queue));
-    sweep.map(|sweep| KeySet::union(sweep.homes.values().copied())).unwrap_or_default()
+    let homes = sweep.into_iter().flat_map(|sweep| &sweep.homes);
+    KeySet::union(homes.filter(|(home, _)| is_meant(**home)).map(|(_, keys)| *keys))
 }
 
 /// Forgets that messages of these keys have partly gone home.
@@ -561,10 +565,9 @@ pub(crate) fn note_passing(storage: &mut Storage, over: StoreKey, id: EventId) {
     let mut sweep = state.links.sweeps.remove(&name).unwrap_or_default();
     sweep.note(over, id);
     let home = state.links.named_brokers.get(to.broker.as_str()).copied();
-    if let Some((&queue, home)) = state.queues.get(&name).zip(home)
-        && let Some(key) = trail::key_in(state, queue, event)
-    {
-        sweep.note_home(storage, queue, home, sweep.keys | KeySet::of(key));
+    if let Some((&queue, home)) = state.queues.get(&name).zip(home).filter(|_| awaits_all(state, &name)) {
+        let keys = sweep.keys | trail::key_in(state, queue, event).into_iter().collect();
+        sweep.note_home(storage, queue, home, keys);
     }
     storage.state.links.sweeps.insert(name, sweep);
 }

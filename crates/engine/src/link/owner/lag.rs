@@ -11,6 +11,9 @@ use postroad_model::id::BrokerId;
 use postroad_network::Feature;
 use std::collections::BTreeMap;
 
+/// The round-trip time in milliseconds from which a link is slow.
+const SLOW_MS: u64 = 2_000;
+
 /// The measurement on the present connection of a link.
 #[derive(Debug)]
 pub(crate) struct Probe {
@@ -28,7 +31,7 @@ pub(crate) struct Probe {
 pub(super) fn tick(storage: &mut Storage) {
     let State { links, now, .. } = &mut storage.state;
     let Some(network) = links.network.as_ref().filter(|_| links.agreements.have_overdue_claims()) else {
-        links.lag = 0;
+        links.lags.clear();
         // A late reply must not count for the next ping.
         links.table.values_mut().for_each(|link| drop(link.probe.take_if(|it| it.sent_at.is_none())));
         return;
@@ -38,7 +41,8 @@ pub(super) fn tick(storage: &mut Storage) {
         let sum = taken.entry(flow.peer).or_default();
         *sum = sum.wrapping_add(flow.seen);
     }
-    let (mut due, mut longest) = (Vec::new(), 0);
+    let mut due = Vec::new();
+    links.lags.clear();
     for link in links.table.values_mut() {
         let peer = link.peer().filter(|peer| network.has_feature(*peer, Feature::Ping));
         let Some((conn, peer)) = link.conn.zip(peer) else { continue };
@@ -55,18 +59,30 @@ pub(super) fn tick(storage: &mut Storage) {
             None => {}
         }
         (probe.checked_at, probe.received) = (now.mono, received);
-        longest = longest.max(probe.lag);
+        links.lags.extend((probe.lag >= SLOW_MS).then_some((peer, probe.lag)));
     }
-    links.lag = longest;
     due.into_iter().for_each(|conn| hearsay::say(storage, conn, &Word::Ping));
 }
 
-/// A neighbour has answered the ping.
+/// A neighbour has sent a ping.
+pub(crate) fn hear_ping(storage: &mut Storage, conn: ConnId) {
+    discount(&mut storage.state, conn);
+    hearsay::say(storage, conn, &Word::Pong);
+}
+
+/// A neighbour has replied to the ping.
 pub(crate) fn hear_pong(state: &mut State, conn: ConnId) {
-    let Some(probe) = state.links.of_conn_mut(conn).and_then(|link| link.probe.as_mut()) else { return };
-    if let Some(sent_at) = probe.sent_at.take() {
-        probe.lag = state.now.mono - sent_at;
-        // The reply alone is no reason for another ping.
-        probe.received = probe.received.wrapping_add(1);
+    let now = state.now.mono;
+    if let Some(probe) = discount(state, conn)
+        && let Some(sent_at) = probe.sent_at.take()
+    {
+        probe.lag = now - sent_at;
     }
+}
+
+/// Keeps a ping or its reply from counting as traffic, which would cause the next ping.
+fn discount(state: &mut State, conn: ConnId) -> Option<&mut Probe> {
+    let probe = state.links.of_conn_mut(conn)?.probe.as_mut()?;
+    probe.received = probe.received.wrapping_add(1);
+    Some(probe)
 }

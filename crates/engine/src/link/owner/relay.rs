@@ -142,9 +142,15 @@ impl Latest {
     }
 
     /// Applies a reply. Returns the keys whose latest messages have now all arrived, and the unconfirmed messages that have.
-    /// A reply that is not verified says nothing about unconfirmed messages.
-    fn confirm(&mut self, arrived: &BTreeSet<Origin>, is_verified: bool) -> (KeySet, Vec<EventId>) {
-        let confirmed = self.origins.extract_if(.., |_, origin| arrived.contains(origin));
+    /// A reply that is not verified says nothing about unconfirmed messages. The `uncertain` keys are asked about again.
+    fn confirm(
+        &mut self,
+        arrived: &BTreeSet<Origin>,
+        is_verified: bool,
+        uncertain: KeySet,
+    ) -> (KeySet, Vec<EventId>) {
+        let confirmed =
+            self.origins.extract_if(.., |(key, _), it| !uncertain.has(*key) && arrived.contains(it));
         let mut keys: KeySet = confirmed.map(|((key, _), _)| key).collect();
         if is_verified {
             self.is_answered |= self.missing_replies == 1;
@@ -446,10 +452,10 @@ pub(crate) fn hear_reply(broker: &mut Broker, conn: ConnId, mut reply: Arrivals)
     {
         trail.latest.retry.note_reply(ASK_AGAIN_MS);
         trail.latest.can_refuse |= !reply.lacking.is_empty();
-        let (keys, ids) = trail.latest.confirm(&arrived, !reply.is_unverified);
         // A claim that the relay has missed matters only if the owner has sent these messages home again.
         let uncertain =
             if reply.has_no_returns { trail.interrupted & trail.reopened } else { trail.interrupted };
+        let (keys, ids) = trail.latest.confirm(&arrived, !reply.is_unverified, uncertain);
         trail.settled = trail.settled | (keys - uncertain);
         forwarded.extend(ids.into_iter().filter(|id| is_given(&stores[queue], *id)));
     }

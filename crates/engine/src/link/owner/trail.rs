@@ -242,7 +242,8 @@ pub(crate) fn check_crossing(
     if is_held(state, store, event, key) {
         return Err(Wait::Key);
     }
-    let unfinished = replay::passed(event).map(|_| home::partly_returned(state, &store.name));
+    let unfinished = replay::passed(event)
+        .map(|path| home::partly_returned(state, &store.name, |home| path.first() == Some(&home)));
     if let Some(keys) = unfinished.filter(|keys| keys.has(key)) {
         let wait = if is_awaited(state, store, key) { Wait::Queue } else { Wait::Key };
         reroute(storage, queue, keys & remote_keys(store));
@@ -406,7 +407,7 @@ pub(super) fn forwarded_keys(state: &State, queue: StoreKey) -> KeySet {
     let trails = state.links.trails.get(&queue).into_iter().flat_map(|trails| &trails.all);
     KeySet::union(trails.filter(|trail| trail.owner.is_some()).map(|trail| trail.keys))
         | state.links.holdings.keys(&state.stores[queue].name)
-        | home::partly_returned(state, &state.stores[queue].name)
+        | home::partly_returned(state, &state.stores[queue].name, |_| true)
 }
 
 /// The keys whose messages may be on the routes over some neighbours.
@@ -542,7 +543,9 @@ pub(super) struct Rerouted {
 /// Forgets the settled keys of a queue's trails, and returns those that need a recall.
 pub(super) fn review(broker: &mut Broker, queue: StoreKey) -> Rerouted {
     remove(broker, queue, |trail, _, in_doubt| trail.settled - in_doubt);
-    let unfinished = home::partly_returned(&broker.storage.state, &broker.storage.state.stores[queue].name);
+    let state = &broker.storage.state;
+    // This review may make this broker their owner, so its consumers wait for all of them.
+    let unfinished = home::partly_returned(state, &state.stores[queue].name, |_| true);
     let State { links, stores, now, .. } = &mut broker.storage.state;
     let owned = stores[queue].expect_queue().routes.assignment().map(|it| *it.own()).unwrap_or_default();
     let (Some(trails), Some(network)) = (links.trails.get_mut(&queue), links.network.as_mut()) else {

@@ -223,7 +223,7 @@ pub(super) fn hear_keeping(engine: &mut Engine, conn: ConnId, text: &str) {
         Ok(Word::Arrived(reply)) => relay::hear_reply(&mut engine.broker, conn, reply),
         Ok(Word::Stopping) => stop::hear_stopping(engine.storage(), conn),
         Ok(Word::Settled) => stop::hear_settled(engine.storage(), conn),
-        Ok(Word::Ping) => say(engine.storage(), conn, &Word::Pong),
+        Ok(Word::Ping) => lag::hear_ping(engine.storage(), conn),
         Ok(Word::Pong) => lag::hear_pong(&mut engine.broker.storage.state, conn),
         // Words of a later version are passed over.
         Err(error) => {
