@@ -39,7 +39,8 @@ impl Votes {
                 self.rounds.insert(round, keys);
             }
         }
-        self.keys
+        // A leaf that does not use the queue has no messages of it, and never answers.
+        if peers.bystanders.contains(&member) { KeySet::all() } else { self.keys }
     }
 
     /// Forgets the votes for all other keys.

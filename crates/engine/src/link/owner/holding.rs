@@ -513,16 +513,28 @@ pub(super) fn hear_reply(storage: &mut Storage, queue: &str, reply: &Question) {
     let (record, to) = (holding.record(queue), Arc::clone(&holding.to));
     if let (Target::Owner(owner), Some(&key)) = (question.target, state.queues.get(queue)) {
         trail::settle(state, key, &to, owner, done - reply.on_trails);
-        let assignment = state.stores[key].expect_queue().routes.assignment();
-        let heirs = assignment.into_iter().flat_map(Assignment::remote_owners).filter(|(it, _)| *it != owner);
-        let heirs = heirs.map(|(heir, keys)| (heir, keys & unwatched)).filter(|(_, keys)| !keys.is_empty());
-        for (heir, keys) in heirs.collect::<Vec<_>>() {
-            add(storage, &queue.into(), &to, Target::Owner(heir), Given::Keys(keys));
-        }
+        follow_new_owners(storage, key, &to, owner, unwatched);
     }
     stored::write(storage, [record]);
     storage.state.links.agreements.mark_due(queue.into());
     storage.work.schedule(Task::Talk);
+}
+
+/// A neighbour has no messages of these keys left for their `former` owner. It may have passed them on to the present ones, unless it
+/// is a leaf.
+fn follow_new_owners(storage: &mut Storage, queue: StoreKey, to: &Arc<str>, former: BrokerId, keys: KeySet) {
+    let State { links, stores, .. } = &storage.state;
+    if keys.is_empty() || links.table.values().any(|link| link.leads_to(to) && link.leads_to_leaf()) {
+        return;
+    }
+    let owners =
+        stores[queue].expect_queue().routes.assignment().into_iter().flat_map(Assignment::remote_owners);
+    let owners: Vec<_> =
+        owners.filter(|(owner, owned)| *owner != former && !(*owned & keys).is_empty()).collect();
+    let name = Arc::clone(&stores[queue].name);
+    for (owner, owned) in owners {
+        add(storage, &name, to, Target::Owner(owner), Given::Keys(owned & keys));
+    }
 }
 
 /// Drops the holdings for which `is_over` holds, and returns their queues.

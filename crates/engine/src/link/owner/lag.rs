@@ -33,7 +33,9 @@ pub(super) fn tick(storage: &mut Storage) {
     let Some(network) = links.network.as_ref().filter(|_| links.agreements.have_overdue_claims()) else {
         links.lags.clear();
         // A late reply must not count for the next ping.
-        links.table.values_mut().for_each(|link| drop(link.probe.take_if(|it| it.sent_at.is_none())));
+        for link in links.table.values_mut() {
+            link.probe.take_if(|it| it.sent_at.is_none());
+        }
         return;
     };
     let mut taken = BTreeMap::<BrokerId, u64>::new();
