@@ -343,6 +343,12 @@ fn a_leaf_keeps_the_order_while_its_hubs_are_cut_off_from_each_other() {
     passes(network::run_branches, of_seed(180, Plan { operations: 600, ..PLAN }));
 }
 
+/// A leaf restarts just after its groups have moved, while its hub forwards them to the new owner. Later, that hub is lost.
+#[test]
+fn a_route_to_a_former_owner_blocks_nothing_after_its_messages_are_consumed() {
+    passes(network::run_branches, of_seed(127, Plan { operations: 600, ..PLAN }));
+}
+
 /// Seed 93 interrupts the return of groups, and seed 195 that of an exclusive queue.
 #[test]
 fn a_relay_forwards_no_rest_of_a_backlog_that_has_partly_gone_home() {

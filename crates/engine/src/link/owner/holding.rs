@@ -534,6 +534,7 @@ fn follow_new_owners(storage: &mut Storage, queue: StoreKey, to: &Arc<str>, form
     let name = Arc::clone(&stores[queue].name);
     for (owner, owned) in owners {
         add(storage, &name, to, Target::Owner(owner), Given::Keys(owned & keys));
+        trail::pass_on(storage, queue, to, (former, owner), owned & keys);
     }
 }
 

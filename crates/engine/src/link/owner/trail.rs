@@ -424,6 +424,32 @@ pub(super) fn settle(state: &mut State, queue: StoreKey, to: &str, owner: Broker
     }
 }
 
+/// Moves keys to the trail for their new owner over the same neighbour, which has no messages left for the former one.
+pub(super) fn pass_on(
+    storage: &mut Storage,
+    queue: StoreKey,
+    to: &Arc<str>,
+    (former, owner): (BrokerId, BrokerId),
+    keys: KeySet,
+) {
+    let State { links, stores, .. } = &mut storage.state;
+    let Some(trails) = links.trails.get_mut(&queue) else { return };
+    let Some(old) = trails.all.iter_mut().find(|it| it.to == *to && it.owner == Some(former)) else { return };
+    let keys = (keys & old.keys) - old.settled - old.interrupted - old.returning;
+    if keys.is_empty() {
+        return;
+    }
+    old.settled = old.settled | keys;
+    let is_relayed = old.latest.is_relayed;
+    let new = trails.trail(to, owner);
+    new.keys = new.keys | keys;
+    new.settled = new.settled - keys;
+    new.groups.remove(keys);
+    new.latest.is_relayed |= is_relayed;
+    let record = new.record(&stores[queue].name);
+    stored::write(storage, record);
+}
+
 /// Sets the keys of which an unreachable owner may hold messages.
 pub(super) fn block(broker: &mut Broker, queue: StoreKey, keys: KeySet) {
     let trails = &mut broker.storage.state.links.trails;
