@@ -80,6 +80,8 @@ def test_a_read_error_that_passes_makes_no_dead_letter(make_broker):
     broker.queues("q")
     broker.connect().sender("q").send("stored", durable=True)
     broker.restart()
+    # The first write after a start reads the journal's last block, and a failed write stops the broker.
+    broker.queues("written")
     set_fault(broker, read_errors=1)
     client = broker.connect()
     receiver = client.receiver("q", credit=1)
