@@ -494,3 +494,44 @@ fn later_messages_wait_for_a_consumers_broker_that_was_renamed() {
     play(&mut net, "pass 70");
     assert_eq!(texts(&net, 3, "D"), ["1", "2", "3"]);
 }
+
+#[test]
+fn a_claim_that_is_given_up_does_not_end_the_route_over_a_relay_that_has_answered_it() {
+    for (settings, facts) in KEYS {
+        let mut net = square();
+        bar(&mut net, [0, 2]);
+        play(&mut net, &format!("acd: queue jobs {settings}\nd: consume D jobs credit=1"));
+        play(&mut net, &format!("a: publish jobs 0{facts}\nd: got D = 0; ack D 0"));
+        // The answer of `b` overtakes message 1, which then waits there on its way home.
+        net.stalled = Some(0);
+        play(&mut net, &format!("a: publish jobs 1{facts}\nd: close D\nc: consume C jobs credit=0"));
+        play(&mut net, &format!("c: publish jobs 9{facts}\npass 1"));
+        net.stalled = Some(1);
+        play(&mut net, "pass 1\nb: view a depth=1\nc: close C\npass 2");
+        net.held.clear();
+        (net.stalled, net.barred) = (None, None);
+        stop(&mut net, 1);
+        play(&mut net, &format!("pass 9\na: consume A jobs; publish jobs 2{facts}\npass 20"));
+        net.down = None;
+        play(&mut net, "pass 30");
+        let got = texts(&net, 0, "A");
+        assert_eq!(Vec::from_iter(got.into_iter().filter(|it| *it != "9")), ["1", "2"]);
+    }
+}
+
+#[test]
+fn messages_that_are_divided_after_their_entry_broker_was_lost_wait_for_it() {
+    for (settings, facts) in KEYS {
+        // A row from `a` to `c`, which has the neighbours `d` and `e`. At most two messages wait at `d`.
+        let mut net = network(&vec![(0, None, 9), (1, None, 9), (2, None, 2), (2, None, 9)]);
+        play(&mut net, &format!("abcde: queue jobs {settings}\nb: consume B jobs credit=1"));
+        play(&mut net, &format!("a: publish jobs 0..6{facts}\nb: got B = 0; ack B 0"));
+        stop(&mut net, 0);
+        play(&mut net, "pass 70\nb: close B\nc: consume C jobs credit=0\npass 9\nc: stored jobs = 1..6");
+        play(&mut net, "c: close C\nd: consume D jobs credit=0\npass 9\nd: stored jobs = 1 2");
+        play(&mut net, "d: close D\ne: consume E jobs\npass 30");
+        net.down = None;
+        play(&mut net, "pass 30");
+        assert_eq!(texts(&net, 4, "E"), ["1", "2", "3", "4", "5", "6"]);
+    }
+}

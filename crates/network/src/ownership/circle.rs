@@ -87,9 +87,14 @@ impl Peers {
     /// a claim that it has lost, so keys with an owner count only if the relay itself claims them. `own` are those owned here.
     #[must_use]
     pub fn returning_from(&self, relay: BrokerId, own: KeySet) -> KeySet {
-        let owned = own | KeySet::union(self.statements.values().map(|it| it.owns));
-        let open = KeySet::union(self.statements.values().map(Statement::claimed)) - owned;
+        let open = KeySet::union(self.statements.values().map(Statement::claimed)) - own - self.owned_keys();
         open | self.statements.get(&relay).map(Statement::claimed).unwrap_or_default()
+    }
+
+    /// The keys that other members own.
+    #[must_use]
+    pub fn owned_keys(&self) -> KeySet {
+        KeySet::union(self.statements.values().map(|it| it.owns))
     }
 
     /// The keys that other members own or are about to own, or whose choice waits for messages in doubt.

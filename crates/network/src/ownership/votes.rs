@@ -13,6 +13,8 @@ const MAX_ROUNDS: usize = 16;
 pub struct Votes {
     /// The keys of the rounds whose answers are awaited. Over a slow link, an answer can arrive long after its claim has ended.
     rounds: BTreeMap<(BrokerId, Round), KeySet>,
+    /// The rounds that the member states its answers to, each with the keys for which that answer does not count.
+    answered: BTreeMap<(BrokerId, Round), KeySet>,
     keys: KeySet,
 }
 
@@ -25,12 +27,15 @@ impl Votes {
         let claims = claims.chain([(peers.own, peers.own_claim)]);
         let current: BTreeMap<_, _> =
             claims.filter_map(|(claimant, it)| Some(((claimant, it?.round), it?.keys))).collect();
+        let answered = std::mem::take(&mut self.answered);
         if let Some(statement) = peers.statements.get(&member) {
             self.keys = self.keys | statement.claimed();
             for answer in &statement.answers {
                 let round = (answer.to, answer.round);
                 let keys = current.get(&round).or_else(|| self.rounds.get(&round)).copied();
-                self.keys = self.keys | keys.unwrap_or_default();
+                let void = answered.get(&round).copied().unwrap_or_default();
+                self.answered.insert(round, void);
+                self.keys = self.keys | (keys.unwrap_or_default() - void);
                 self.rounds.retain(|(claimant, round), _| *claimant != answer.to || *round > answer.round);
             }
         }
@@ -41,6 +46,12 @@ impl Votes {
         }
         // A leaf that does not use the queue has no messages of it, and never answers.
         if peers.bystanders.contains(&member) { KeySet::all() } else { self.keys }
+    }
+
+    /// Voids the answers so far for these keys, because the member may have got messages of them since.
+    pub fn void(&mut self, keys: KeySet) {
+        self.keys = self.keys - keys;
+        self.answered.values_mut().for_each(|void| *void = *void | keys);
     }
 
     /// Forgets the votes for all other keys.
@@ -94,6 +105,16 @@ mod tests {
         assert_eq!(votes.follow(&peers(Some((2, 7)), Some(2)), RELAY, awaited), awaited);
         assert_eq!(votes.follow(&peers(None, None), RELAY, awaited), awaited);
         assert_eq!(votes.follow(&peers(None, None), RELAY, KeySet::default()), KeySet::default());
+    }
+
+    #[test]
+    fn a_void_answer_does_not_count_while_the_relay_still_states_it() {
+        let (mut votes, awaited) = (Votes::default(), KeySet::of(7));
+        assert_eq!(votes.follow(&peers(Some((1, 7)), Some(1)), RELAY, awaited), awaited);
+        votes.void(awaited);
+        assert_eq!(votes.follow(&peers(Some((1, 7)), Some(1)), RELAY, awaited), KeySet::default());
+        assert_eq!(votes.follow(&peers(Some((2, 7)), Some(1)), RELAY, awaited), KeySet::default());
+        assert_eq!(votes.follow(&peers(Some((2, 7)), Some(2)), RELAY, awaited), awaited);
     }
 
     #[test]

@@ -3,7 +3,7 @@
 
 use crate::federation::ownership::records;
 use crate::federation::ownership::records::Fact;
-use crate::federation::ownership::{lost_relay, recall};
+use crate::federation::ownership::{lost_relay, recall, route_history};
 use crate::state::State;
 use crate::storage::Storage;
 use postroad_model::id::{BrokerId, StoreKey};
@@ -111,6 +111,27 @@ fn adopt(storage: &mut Storage, queue: StoreKey, peers: &Peers) {
             recall::look_again_from(&mut storage.state, queue, 0);
         }
     }
+}
+
+/// The name of an unreachable entry broker to which nothing returns, because its messages have arrived after it was lost.
+pub(super) fn missing_name(state: &mut State, queue: StoreKey, broker: BrokerId) -> Option<Arc<str>> {
+    let waits = lost_relay::is_strict(state) && !state.stores[queue].role().is_subscription();
+    let is_missing = waits && name_of(state, queue, broker).is_none();
+    let is_lost = is_missing && !state.federation.is_there(broker);
+    let roster = state.federation.peers.rosters.all.get(&broker).filter(|it| is_lost && !it.is_retired());
+    roster.map(|it| it.name.as_str().into())
+}
+
+/// Names such a broker if messages of a key have gone on from here. Only that broker can merge them with those that are left.
+/// Returns whether it has got its name now.
+pub(super) fn name_if_divided(storage: &mut Storage, queue: StoreKey, broker: BrokerId, key: u16) -> bool {
+    let state = &mut storage.state;
+    let name = missing_name(state, queue, broker).filter(|_| route_history::has_key(state, queue, key));
+    let is_new = name.is_some();
+    if is_new {
+        set_name(storage, queue, broker, name);
+    }
+    is_new
 }
 
 fn forget(storage: &mut Storage, queue: StoreKey, brokers: &[BrokerId]) {

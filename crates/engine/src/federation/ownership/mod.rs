@@ -49,7 +49,7 @@ use crate::store::Store;
 use postroad_model::id::{BrokerId, EventId, StoreKey, WallMs};
 use postroad_model::provenance::Provenance;
 use postroad_network::Key;
-use postroad_network::ownership::{Agreements, WHOLE_QUEUE, is_local};
+use postroad_network::ownership::{Agreements, KeySet, WHOLE_QUEUE, is_local};
 use postroad_record::StoredEvent;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -173,7 +173,18 @@ pub(crate) fn owner_of(state: &State, store: &Store, event: &StoredEvent) -> Own
     if relay_copies::is_withheld(state, store, event, owner) { Owner::Unsettled(WHOLE_QUEUE) } else { owner }
 }
 
-/// The same without regard to a second copy of the message.
+/// The keys whose later messages must stay behind a message. One that is not in memory may have any key.
+pub(crate) fn keys_behind(state: &State, store: &Store, event: &StoredEvent) -> KeySet {
+    let Some(owners) = owners_of(store) else { return KeySet::default() };
+    let message = state.bodies.get(event.body);
+    match assigned_owner(state, store, event) {
+        _ if message.is_none() => KeySet::all(),
+        Owner::Any => KeySet::default(),
+        _ => owners.key_of(store.expect_queue(), message).into_iter().collect(),
+    }
+}
+
+/// The owner without regard to a second copy of the message.
 fn assigned_owner(state: &State, store: &Store, event: &StoredEvent) -> Owner {
     let (queue, Some(owners)) = (store.expect_queue(), owners_of(store)) else { return Owner::Any };
     if event.destination().is_some() {

@@ -215,7 +215,10 @@ impl Recall {
                 self.missed.extend((!is_there).then_some(home));
                 if !is_there && leaf::must_look_up(state, key, home) {
                     self.lacks_homes = true;
-                } else if is_there || way_to_absent(state, key, home).is_some() {
+                } else if is_there
+                    || entry_brokers::missing_name(state, key, home).is_some()
+                    || way_to_absent(state, key, home).is_some()
+                {
                     if !broker.load_or_wait(key, id, Task::Talk) {
                         return false;
                     }
@@ -230,7 +233,11 @@ impl Recall {
                             && !self.has_sent(state, key, home, of)
                             && !route_history::has_key(state, key, of)
                     };
-                    if of.is_some_and(|of| self.keys.has(of) && (is_there || !has_all(of))) {
+                    if let Some(of) = of.filter(|of| self.keys.has(*of) && (is_there || !has_all(*of))) {
+                        if entry_brokers::name_if_divided(&mut broker.storage, key, home, of) {
+                            self.next = 0;
+                            continue;
+                        }
                         self.send_home(broker, (key, id), home, is_there);
                     }
                 }

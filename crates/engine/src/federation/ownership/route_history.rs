@@ -15,7 +15,9 @@ use crate::federation::ownership::lost_relay::Latest;
 use crate::federation::ownership::recall;
 use crate::federation::ownership::records;
 use crate::federation::ownership::records::Fact;
-use crate::federation::ownership::{Owner, agreement, is_awaited, is_held, owner_of, relay_copies};
+use crate::federation::ownership::{
+    Owner, agreement, entry_brokers, is_awaited, is_held, owner_of, relay_copies,
+};
 use crate::federation::peer::connection::Link;
 use crate::federation::routing::leaf;
 use crate::message::transit;
@@ -115,7 +117,8 @@ impl TakenRoute {
         let voted = relay.map(|it| self.votes.follow(peers, it, awaited)).unwrap_or_default();
         let ended = self.returning - relay.map(|it| peers.returning_from(it, own)).unwrap_or_default();
         self.returning = self.returning - ended;
-        self.settled = self.settled | (ended & voted);
+        // A claim that was given up proves nothing: messages may have passed the relay, and be returning from further on.
+        self.settled = self.settled | (ended & voted & (own | peers.owned_keys()));
         self.interrupted = self.interrupted | (ended - voted);
         if relay.is_some() && !(ended - voted).is_empty() {
             self.unanswered = (self.unanswered.0.saturating_add(1), now);
@@ -333,6 +336,9 @@ pub(crate) fn recall_stranded(storage: &mut Storage, queue: StoreKey, id: EventI
         if leaf::must_look_up(&mut storage.state, queue, home) {
             return true;
         }
+        if let Some(key) = key_of(&storage.state, queue, id) {
+            entry_brokers::name_if_divided(storage, queue, home, key);
+        }
         if recall::way_to_absent(&mut storage.state, queue, home).is_none() {
             // It may only be restarting.
             return storage
@@ -503,21 +509,14 @@ pub(super) fn reopen(
     owner: BrokerId,
     keys: KeySet,
 ) {
-    let State { federation, stores, .. } = &mut storage.state;
-    let Some(to) = to.or_else(|| federation.routing.network.as_ref()?.name(owner)) else { return };
-    let trail = federation.ownership.route_histories.entry(queue).or_default().trail(to, owner);
-    trail.keys = trail.keys | keys;
-    trail.settled = trail.settled - keys;
-    trail.returning = trail.returning - keys;
-    trail.reopened = trail.reopened | keys;
-    trail.votes.keep_only(trail.keys - keys);
-    if !stores[queue].came_from.is_empty() {
-        // This relay may have missed a claim, for which earlier messages than its own are still going home.
-        trail.interrupted = trail.interrupted | keys;
-        trail.latest.is_relayed = true;
-    }
-    let record = trail.record(&stores[queue].name);
-    records::write(storage, record);
+    put_back(storage, queue, (to, owner), keys, |trail, store| {
+        trail.reopened = trail.reopened | keys;
+        if !store.came_from.is_empty() {
+            // This relay may have missed a claim, for which earlier messages than its own are still going home.
+            trail.interrupted = trail.interrupted | keys;
+            trail.latest.is_relayed = true;
+        }
+    });
 }
 
 /// An owner has released keys of which it may hold messages. Its own claims have ended their trails, but it has kept the messages.
@@ -529,20 +528,32 @@ pub(super) fn retrace(
     owner: BrokerId,
     keys: KeySet,
 ) {
+    let trails = storage.state.federation.ownership.route_histories.get(&queue);
+    let traced = trails.into_iter().flat_map(|it| &it.all).filter(|it| it.owner == Some(owner));
+    let keys = keys - KeySet::union(traced.map(|it| it.keys - it.settled - it.returning));
+    if !keys.is_empty() {
+        put_back(storage, queue, (to, owner), keys, |trail, store| {
+            trail.latest.is_relayed |= !store.origins.is_empty();
+        });
+    }
+}
+
+/// Puts keys on the trail to an owner again, and lets `mark` change that. Without a neighbour, it is the owner's own trail.
+fn put_back(
+    storage: &mut Storage,
+    queue: StoreKey,
+    (to, owner): (Option<&Arc<str>>, BrokerId),
+    keys: KeySet,
+    mark: impl FnOnce(&mut TakenRoute, &Store),
+) {
     let State { federation, stores, .. } = &mut storage.state;
     let Some(to) = to.or_else(|| federation.routing.network.as_ref()?.name(owner)) else { return };
-    let trails = federation.ownership.route_histories.entry(queue).or_default();
-    let traced = trails.all.iter().filter(|it| it.owner == Some(owner));
-    let keys = keys - KeySet::union(traced.map(|it| it.keys - it.settled - it.returning));
-    if keys.is_empty() {
-        return;
-    }
-    let trail = trails.trail(to, owner);
+    let trail = federation.ownership.route_histories.entry(queue).or_default().trail(to, owner);
     trail.keys = trail.keys | keys;
     trail.settled = trail.settled - keys;
     trail.returning = trail.returning - keys;
     trail.votes.keep_only(trail.keys - keys);
-    trail.latest.is_relayed |= !stores[queue].origins.is_empty();
+    mark(trail, &stores[queue]);
     let record = trail.record(&stores[queue].name);
     records::write(storage, record);
 }
@@ -713,6 +724,8 @@ pub(super) fn forget(broker: &mut Broker, queue: StoreKey, keys: KeySet) {
         if !relayed.iter().any(|(to, owner)| *to == trail.to && *owner == trail.owner) {
             return leaving;
         }
+        // The relay's answer may have overtaken the last messages. None was given for an interrupted key.
+        trail.votes.void(leaving - trail.returning - trail.interrupted);
         trail.returning = trail.returning | leaving;
         trail.latest.keep_confirmed(store, leaving);
         trail.groups.remove(leaving);

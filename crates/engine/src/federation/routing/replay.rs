@@ -20,6 +20,7 @@ use postroad_model::id::{BrokerId, EventId, StoreKey};
 use postroad_model::settings::Reroute;
 use postroad_model::transit::Transit;
 use postroad_network::Key;
+use postroad_network::ownership::KeySet;
 use postroad_record::{Extra, Place, Record, Removal, StoredEvent};
 use std::sync::Arc;
 
@@ -41,6 +42,8 @@ pub(crate) struct Resting {
     moved: bool,
     /// The next message to look at.
     at: EventId,
+    /// The keys of the messages before it that have stayed. Later ones would overtake them.
+    held: KeySet,
 }
 
 /// Lets messages begin anew that have rested long enough. Only a tick starts a pass over a queue, as in `idle`.
@@ -73,17 +76,19 @@ pub(crate) fn wake_resting(broker: &mut Broker, is_tick: bool) {
             }
             continue;
         }
-        let new = Resting { since: None, delay: first, last: now, moved: false, at: 0 };
+        let new =
+            Resting { since: None, delay: first, last: now, moved: false, at: 0, held: KeySet::default() };
         let known = resting.entry(key).or_insert(new);
         if now.saturating_sub(*known.since.get_or_insert(now)) < known.delay || (known.at == 0 && !is_tick) {
             continue;
         }
         let at = known.at;
+        let mut held = if at == 0 { KeySet::default() } else { known.held };
         // Without its owner, a keyed message would begin anew, and lose its place among those of its entry broker.
         if holds_dispatch(&mut broker.storage, key) {
             continue;
         }
-        let (messages, next) = begin_again(broker, key, at);
+        let (messages, next) = begin_again(broker, key, at, &mut held);
         if messages > 0 {
             let queue = broker.storage.state.address_of(key);
             tracing::info!(
@@ -95,7 +100,7 @@ pub(crate) fn wake_resting(broker: &mut Broker, is_tick: bool) {
         let Some(known) = broker.storage.state.federation.routing.demand.resting.get_mut(&key) else {
             continue;
         };
-        known.at = next.unwrap_or(0);
+        (known.at, known.held) = (next.unwrap_or(0), held);
         known.moved |= messages > 0;
         if next.is_none() {
             // All were looked at. If some went, the next ones rest for longer, or they could go back and forth for ever.
@@ -111,7 +116,12 @@ pub(crate) fn wake_resting(broker: &mut Broker, is_tick: bool) {
 }
 
 /// Stores messages of a queue anew that can go nowhere for where they have been: how many, and where to go on.
-fn begin_again(broker: &mut Broker, key: StoreKey, from: EventId) -> (usize, Option<EventId>) {
+fn begin_again(
+    broker: &mut Broker,
+    key: StoreKey,
+    from: EventId,
+    held: &mut KeySet,
+) -> (usize, Option<EventId>) {
     let Some(store) = broker.storage.state.store(key) else { return (0, None) };
     let (of, end) = (Key::Queue(Arc::clone(&store.name)), store.next_id);
     let (mut again, mut at) = (0, from);
@@ -139,7 +149,9 @@ fn begin_again(broker: &mut Broker, key: StoreKey, from: EventId) -> (usize, Opt
         }
         let state = &mut broker.storage.state;
         let wanted = brokers_that_want(state, key, &event);
+        let keys = ownership::keys_behind(state, &state.stores[key], &event);
         if leads_on(state, &wanted, &of, path) || !leads_on(state, &wanted, &of, &[]) {
+            *held = *held | keys;
             if state.turn.have_looked_enough() {
                 break;
             }
@@ -154,7 +166,10 @@ fn begin_again(broker: &mut Broker, key: StoreKey, from: EventId) -> (usize, Opt
         let (state, store) = (&broker.storage.state, &broker.storage.state.stores[key]);
         let stays = match ownership::owner_of(state, store, &event) {
             // With a new path it would lose its place among the messages of its entry broker.
-            Owner::There(owner) => route_history::recall_stranded(&mut broker.storage, key, event.id, owner),
+            Owner::There(owner) => {
+                route_history::recall_stranded(&mut broker.storage, key, event.id, owner)
+                    || !(keys & *held).is_empty()
+            }
             here @ Owner::Here(_) => ownership::is_kept_from_routes(broker, key, event.id, here),
             _ => store
                 .expect_queue()
@@ -163,6 +178,7 @@ fn begin_again(broker: &mut Broker, key: StoreKey, from: EventId) -> (usize, Opt
                 .any(|consumer| broker.consumer_wants(consumer, key, event.id)),
         };
         if stays {
+            *held = *held | keys;
             continue;
         }
         begin_anew(broker, key, event.id);
