@@ -12,6 +12,7 @@ use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use postroad_model::refusal::{Code, Refusal};
+use std::sync::Arc;
 use tokio::sync::mpsc;
 use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
 
@@ -19,7 +20,8 @@ use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
 #[derive(Clone)]
 struct Gate {
     sockets: mpsc::UnboundedSender<Upgraded>,
-    info: ServerInfo,
+    /// Shared, because the router clones the gate for each of its routes, and for each request.
+    info: Arc<ServerInfo>,
     /// The protocols of the path, among which the subprotocol chooses.
     protocols: &'static [Row],
 }
@@ -30,7 +32,8 @@ pub(crate) fn with_websockets(
     sockets: &mpsc::UnboundedSender<Upgraded>,
     info: &ServerInfo,
 ) -> Router {
-    let gate = |protocols| Gate { sockets: sockets.clone(), info: info.clone(), protocols };
+    let info = Arc::new(info.clone());
+    let gate = |protocols| Gate { sockets: sockets.clone(), info: Arc::clone(&info), protocols };
     let router = router.layer(from_fn_with_state(gate(PROTOCOLS), divert));
     let own =
         PROTOCOLS.iter().flat_map(|row| row.paths.iter().map(|path| (*path, std::slice::from_ref(row))));
