@@ -1,7 +1,9 @@
 //! The Rust tests that `ci` runs and `test` leaves out: those of the simulator, and those that match `xtask/slow-tests.txt`.
 //!
-//! The list applies to every crate. [`optimised`] and [`unoptimised`] divide the crates between them, so each test runs once.
+//! The list applies to every crate. In `ci`, [`sample`] covers the engine and the simulator, and [`unoptimised`] the other crates.
+//! In `ci --long`, [`optimised`] runs the former in full.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -16,15 +18,36 @@ use crate::workspace::{Workspace, read_list};
 /// The package whose tests are all slow.
 pub(crate) const SIMULATOR: &str = "postroad-sim";
 
-/// The packages whose slow tests take longer than an optimised build.
+/// The packages whose slow tests run in full only in an optimised build.
 const OPTIMISED: [&str; 2] = ["postroad-engine", SIMULATOR];
 
 /// A test binary that cargo has built.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 struct TestBinary {
     path: PathBuf,
     /// The directory of its package, in which cargo would run it.
     package: PathBuf,
+}
+
+impl TestBinary {
+    fn command(&self) -> Command {
+        let mut command = Command::new(&self.path);
+        command.current_dir(&self.package);
+        command
+    }
+
+    /// The command that runs the tests with these names.
+    fn run(&self, tests: &[String]) -> Command {
+        let mut command = self.command();
+        command.args(["--quiet", "--exact"]).args(tests);
+        command
+    }
+}
+
+/// A test binary with the names of its slow tests.
+pub(crate) struct Suite {
+    binary: TestBinary,
+    tests: Vec<String>,
 }
 
 /// The name filters of the slow tests.
@@ -32,36 +55,80 @@ pub(crate) fn filters(workspace: &Workspace) -> Result<Vec<String>, String> {
     read_list(&workspace.root().join("xtask/slow-tests.txt"))
 }
 
-/// Runs the slow tests of the engine and the simulator in the profile `slow-tests`.
+/// Compiles the tests of the engine and the simulator in the profile `slow-tests`.
 ///
-/// One cargo command builds both, because separate ones would compile the shared crates twice with different features. That command
-/// can't give each binary its own filters, so the binaries are started here.
+/// One cargo command builds both, because separate ones would compile the shared crates twice with different features.
+pub(crate) fn build_optimised(workspace: &Workspace) -> Result<Vec<Suite>, String> {
+    let packages = OPTIMISED.map(|package| format!("--package={package}"));
+    suites(workspace, &["--profile=slow-tests", &packages[0], &packages[1]])
+}
+
+/// Runs all slow tests of the engine and the simulator, optimised.
 pub(crate) fn optimised(workspace: &Workspace, report: &mut Report) -> Result<(), String> {
-    let mut build = rust::cargo(workspace);
-    build.args(["test", "--profile=slow-tests", "--tests", "--no-run", "--locked", "--quiet"]);
-    build.arg("--message-format=json-render-diagnostics");
-    build.args(OPTIMISED.map(|package| format!("--package={package}")));
-    let filters = filters(workspace)?;
-    let mut packages = Vec::new();
-    for binary in test_binaries(&run::output(&mut build)?)? {
-        let filters: &[String] = if binary.package.ends_with("tools/sim") { &[] } else { &filters };
-        let command = || {
-            let mut command = Command::new(&binary.path);
-            command.current_dir(&binary.package).args(["--skip", LONG_TESTS]).args(filters);
-            command
-        };
-        // A suite without tests counts as failed, and the simulator's `main` has none.
-        if run::output(command().arg("--list"))?.lines().any(|line| line.ends_with(": test")) {
-            report.suite("optimised tests", Runner::Cargo, command().arg("--quiet"))?;
-            packages.push(binary.package);
-        }
-    }
-    packages.sort();
-    packages.dedup();
-    if packages.len() != OPTIMISED.len() {
-        return Err(format!("each of {OPTIMISED:?} must have slow tests, but only {packages:?} had any"));
+    for Suite { binary, tests } in build_optimised(workspace)? {
+        report.suite("optimised tests", Runner::Cargo, &mut binary.run(&tests))?;
     }
     Ok(())
+}
+
+/// Runs the slow tests of the engine and the simulator from the build that all tests share, within the limits of
+/// `xtask/longest-tests.txt`.
+pub(crate) fn sample(workspace: &Workspace, report: &mut Report) -> Result<(), String> {
+    let limits = case_limits(&read_list(&workspace.root().join("xtask/longest-tests.txt"))?)?;
+    for Suite { binary, tests } in suites(workspace, &["--workspace", WITHOUT_JEMALLOC])? {
+        for (cases, tests) in group_by_cases(tests, &limits) {
+            let mut command = binary.run(&tests);
+            command.envs(cases.map(|cases| ("PROPTEST_CASES", cases.to_string())));
+            report.suite("engine and simulator", Runner::Cargo, &mut command)?;
+        }
+    }
+    Ok(())
+}
+
+/// Parses lines of the form `TEST CASES`.
+fn case_limits(lines: &[String]) -> Result<BTreeMap<String, u32>, String> {
+    let parse = |line: &String| {
+        let limit =
+            line.split_once(' ').and_then(|(test, cases)| Some((test.to_owned(), cases.parse().ok()?)));
+        limit.ok_or_else(|| format!("longest-tests.txt: write `TEST CASES`, not `{line}`"))
+    };
+    lines.iter().map(parse).collect()
+}
+
+/// Groups tests by their limit, which is `None` for those that run in full. Tests with a limit of 0 are left out.
+fn group_by_cases(tests: Vec<String>, limits: &BTreeMap<String, u32>) -> BTreeMap<Option<u32>, Vec<String>> {
+    let mut groups: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for test in tests {
+        groups.entry(limits.get(&test).copied()).or_default().push(test);
+    }
+    groups.remove(&Some(0));
+    groups
+}
+
+/// Builds tests with these options of cargo, and lists the slow ones of the engine and the simulator.
+///
+/// Cargo can't give each binary its own filters, so the caller starts the binaries.
+fn suites(workspace: &Workspace, options: &[&str]) -> Result<Vec<Suite>, String> {
+    let mut build = rust::cargo(workspace);
+    build.args(["test", "--tests", "--no-run", "--locked", "--quiet"]).args(options);
+    build.arg("--message-format=json-render-diagnostics");
+    let binaries = test_binaries(&run::output(&mut build)?)?;
+    let mut suites = Vec::new();
+    for (directory, filters) in [("crates/engine", filters(workspace)?), ("tools/sim", Vec::new())] {
+        for binary in binaries.iter().filter(|binary| binary.package.ends_with(directory)) {
+            let listed = run::output(binary.command().args(["--list", "--skip", LONG_TESTS]).args(&filters))?;
+            let tests: Vec<String> =
+                listed.lines().filter_map(|line| line.strip_suffix(": test")).map(str::to_owned).collect();
+            // The simulator's `main` has no tests.
+            if !tests.is_empty() {
+                suites.push(Suite { binary: binary.clone(), tests });
+            }
+        }
+        if !suites.iter().any(|suite| suite.binary.package.ends_with(directory)) {
+            return Err(format!("{directory} has no slow tests"));
+        }
+    }
+    Ok(suites)
 }
 
 /// Runs the slow tests of the other crates, from the build that all tests share.
@@ -92,6 +159,16 @@ fn test_binaries(messages: &str) -> Result<Vec<TestBinary>, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn listed_tests_get_fewer_cases_or_are_left_out() {
+        let limits = case_limits(&["a 0", "b 2", "renamed 5"].map(String::from)).unwrap();
+        let groups = group_by_cases(["a", "ab", "b"].map(String::from).to_vec(), &limits);
+        assert_eq!(groups, BTreeMap::from([(None, vec!["ab".to_owned()]), (Some(2), vec!["b".to_owned()])]));
+        for line in ["a", "a many", "a -1"] {
+            assert!(case_limits(&[line.to_owned()]).is_err(), "{line}");
+        }
+    }
 
     #[test]
     fn only_test_executables_are_taken_from_the_messages() {

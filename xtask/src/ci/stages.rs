@@ -87,7 +87,6 @@ pub(super) fn all() -> Vec<Stage> {
     stages.tier = Tier::Rest;
     stages.prepare("clients", |workspace, _| interop::install(workspace));
     stages.add("python", |workspace, report| interop::part(workspace, "python", Part::Rest, report));
-    stages.add("optimised tests", slow::optimised);
     for suite in ["java", "console"] {
         stages.add(suite, move |workspace, report| interop::part(workspace, suite, Part::Rest, report));
     }
@@ -98,6 +97,8 @@ pub(super) fn all() -> Vec<Stage> {
     stages.add("mqi", |workspace, report| interop::mqi(workspace, &[], report));
     stages.add("jms", jms::test);
     stages.add("cluster sample", on_cluster::sample);
+    // These keep every core busy. The stages above mostly wait, so they are the ones to run beside `python`.
+    stages.add("engine and simulator", slow::sample);
     stages.add("slow tests", slow::unoptimised);
     for suite in ["node", "go"] {
         stages.add(suite, move |workspace, report| interop::part(workspace, suite, Part::Rest, report));
@@ -114,6 +115,8 @@ fn add_long(stages: &mut Stages) {
     // The release build is too long for one stage. The hot paths need its engine, and not its server.
     stages.prepare("release engine", |workspace, _| instructions::build(workspace).map(drop));
     stages.add("release build", |workspace, _| rust::build(workspace, true).map(drop));
+    stages.add("optimised build", |workspace, _| slow::build_optimised(workspace).map(drop));
+    stages.add("optimised tests", slow::optimised);
     for release in &releases::RELEASES {
         let version = release.version;
         stages.add(format!("beside {version}"), move |workspace, report| release.beside(workspace, report));
