@@ -73,6 +73,7 @@ def test_a_cluster_announces_the_size_limit_of_its_file(members):
     assert members[1].connect().sender("q").link.remote_max_message_size == 100 << 20
 
 
+@pytest.mark.long
 def test_a_follower_admits_a_reconnect_storm(members, send):
     clients = [send(members[1].mqtt_port, connect_packet(f"device-{n}")) for n in range(1000)]
     assert {client.recv(4) for client in clients} == {ACCEPTED}

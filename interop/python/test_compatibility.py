@@ -855,9 +855,17 @@ def variants(row):
     return VALUES[VALUES.index("0.4") :] if row in ("mqsc-defaults", "cluster-workload") else VALUES
 
 
-@pytest.mark.parametrize(
-    ("variant", "name"), [(variant, name) for name, (row, *_) in PROBES.items() if is_available(row) for variant in variants(row)]
-)
+def cases():
+    """Each probe in each variant. A value is marked `long` unless it is the last with the old behaviour or the first with the new one."""
+    since = documented_rows()
+    for name, (row, *_) in PROBES.items():
+        older = [value for value in VALUES if value < since.get(row, "")]
+        distant = set(VALUES) - {*older[-1:], since.get(row)}
+        for variant in variants(row) if is_available(row) else []:
+            yield pytest.param(variant, name, marks=[pytest.mark.long] if variant in distant else [])
+
+
+@pytest.mark.parametrize(("variant", "name"), list(cases()))
 def test_a_behaviour_is_that_of_its_release(name, variant, make_broker):
     is_configured = variant[0].isdigit()
 

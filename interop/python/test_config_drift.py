@@ -169,7 +169,7 @@ class Site:
         return is_empty
 
 
-@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.long) for seed in (1, 2, 3))])
 def test_the_diff_is_empty_exactly_when_a_new_broker_has_the_same_definitions(make_broker, seed):
     site = Site(make_broker, seed)
     everything = sorted((kind, key) for kind in KINDS for key in site.keys(kind))

@@ -111,6 +111,7 @@ def test_all_devices_are_back_after_a_kill(make_broker):
 
 
 @pytest.mark.single_broker("it measures the memory of one process")
+@pytest.mark.long
 def test_a_silent_device_takes_little_memory(broker):
     def resident():
         with open(f"/proc/{broker.process.pid}/status") as status:

@@ -358,6 +358,7 @@ def test_a_broker_keeps_or_counts_every_message(make_broker, route):
     proves("CFG-12", "CFG-13", "USR-6")
 
 
+@pytest.mark.long
 def test_a_cluster_keeps_or_counts_every_message(make_broker):
     site = Site(make_broker, True, 0)
     for route in ("restart", "sync discard"):

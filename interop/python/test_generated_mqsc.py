@@ -64,7 +64,7 @@ def taken(receiver):
     return [message.body for message in messages]
 
 
-@pytest.mark.parametrize("seed", SEEDS)
+@pytest.mark.parametrize("seed", [SEEDS[0], *(pytest.param(seed, marks=pytest.mark.long) for seed in SEEDS[1:])])
 def test_every_name_of_an_imported_network_leads_where_it_did(make_broker, seed):
     network = MqNetwork(seed)
     brokers = {name: make_broker(name=name, start=False) for name in network.managers}
@@ -120,6 +120,7 @@ def put_batch(client, address, label, opens):
 
 
 @pytest.mark.parametrize("seed", SEEDS[::3])
+@pytest.mark.long
 def test_imported_clusters_choose_instances_as_ibm_mq_does(make_broker, tmp_path, seed):
     model = MqClusters(seed)
     brokers = {name: make_broker(name=name, start=False) for name in [OUTSIDE, *model.clusters]}

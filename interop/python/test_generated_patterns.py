@@ -121,8 +121,12 @@ def effects(command, patterns):
         yield pattern, code, changed
 
 
-@pytest.mark.parametrize("kind", ["queue", "channel"])
-@pytest.mark.parametrize("verb", [purge, delete])
+@pytest.mark.parametrize(("verb", "kind"), [
+    (purge, "queue"),
+    (delete, "channel"),
+    pytest.param(purge, "channel", marks=pytest.mark.long),
+    pytest.param(delete, "queue", marks=pytest.mark.long),
+])
 def test_purge_and_delete_select_what_a_subscriber_matches_or_refuse(broker, subscribed, verb, kind):
     for pattern, code, changed in effects(verb(broker, kind), PATTERNS):
         assert changed <= upper_bound(pattern), pattern

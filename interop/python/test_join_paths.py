@@ -120,6 +120,7 @@ def test_a_message_sent_twice(broker, dedupe, stored):
         proves("joins:P9", "DUP-11")
 
 
+@pytest.mark.long
 def test_a_copy_too_old_to_be_judged_is_set_aside(broker):
     # The set of seen ids is kept in blocks of 65,536; the events between push the first block out of the window.
     broker.channels("dead")

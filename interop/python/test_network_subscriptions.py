@@ -301,6 +301,7 @@ def test_a_will_behind_a_broken_link_does_not_replace_the_state_of_a_later_conne
         eventually(lambda broker=broker: retained(broker, "net/pump"), payload)
 
 
+@pytest.mark.long
 def test_a_publication_crosses_with_the_marks_of_thousands_of_subscriptions(make_network):
     subscription = '[[subscription]]\nname = "s{0}"\ntopic = "net/wide"\nto = "wide"\nselector = "n = {0}"\n'
     config = '[[topic]]\nname = "net"\nsubscriptions = "network"\n[[queue]]\nname = "wide"\n'

@@ -94,6 +94,7 @@ def test_the_busy_time_of_the_engine_thread_includes_its_turns(broker):
     eventually(lambda: broker.metrics()[busy] - before[busy] > turns, True)
 
 
+@pytest.mark.long
 def test_a_scrape_is_bounded_and_keeps_the_longest_queues(make_broker):
     broker = make_broker("".join(f'[[queue]]\nname = "q{number:04}"\n' for number in range(2_020)))
     broker.connect().sender("q2019").send("waits")

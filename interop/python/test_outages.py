@@ -83,7 +83,7 @@ class Flows:
             receiver.client.round_trip()
 
 
-@pytest.mark.parametrize("lost", [0, 1])
+@pytest.mark.parametrize("lost", [0, pytest.param(1, marks=pytest.mark.long)])
 def test_every_flow_outlives_either_hub_and_its_retirement(make_broker, lost):
     hubs = [start(make_broker, name) for name in ("one", "two")]
     hubs[1].link(hubs[0], operators="manage")

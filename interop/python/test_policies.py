@@ -103,6 +103,7 @@ def test_a_former_dead_letter_queue_keeps_its_messages(make_broker, is_one_chang
     assert broker.cli("config", "diff", "--exit-code").returncode == 0
 
 
+@pytest.mark.long
 def test_a_changed_policy_has_reached_every_queue_when_the_broker_is_ready(make_broker):
     queues = "".join(f'[[queue]]\nname = "q{number}"\n' for number in range(1_500))
     broker = make_broker(EVICTING + queues)

@@ -567,6 +567,7 @@ def test_a_demo_shows_its_results(make_broker, name, results):
     assert (demo.returncode, [it for it in results if it not in demo.stdout]) == (0, []), demo.stdout + demo.stderr
 
 
+@pytest.mark.long
 def test_the_mesh_demo_takes_the_shortest_routes(make_broker):
     demo = make_broker(start=False).cli("demo", "mesh")
     assert demo.returncode == 0, demo.stdout + demo.stderr

@@ -179,6 +179,7 @@ def test_a_group_ends_with_the_sequence_minus_one(broker):
     proves("QU-11")
 
 
+@pytest.mark.long
 def test_a_thousand_consumers_come_and_go(c):
     """None of them takes anything with it, and nothing of them stays."""
     c.object("c", "s", type="shared")

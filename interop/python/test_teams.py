@@ -298,7 +298,7 @@ def outcome_of(action, *arguments, **options):
     return "accepted"
 
 
-@pytest.mark.parametrize("seed", [1, 2])
+@pytest.mark.parametrize("seed", [1, pytest.param(2, marks=pytest.mark.long)])
 def test_a_refusal_is_the_same_for_a_denied_name_that_does_not_exist(make_broker, seed):
     site = Site(make_broker, seed)
     names = [f"{THEIRS}{rest}" for rest in (".in", ".join", ".alias", ".sub", "/log", "/t", "/net")]
@@ -327,7 +327,7 @@ def test_a_refusal_is_the_same_for_a_denied_name_that_does_not_exist(make_broker
     proves("AU-14")
 
 
-@pytest.mark.parametrize("seed", [1, 2])
+@pytest.mark.parametrize("seed", [pytest.param(1, marks=pytest.mark.long), 2])
 def test_a_team_has_its_own_names_and_nothing_else(make_broker, seed):
     site = Site(make_broker, seed)
     before = site.their_state()
@@ -378,7 +378,10 @@ def use_what_was_granted_remotely(site):
                     assert response.status == (200 if site.may(right, leaf) else 403), (right, spelling, response)
 
 
-@pytest.mark.parametrize(("seed", "entry", "restricted_at"), [(1, "B", "entry"), (1, "L", "target"), (2, "L", "both")])
+@pytest.mark.parametrize(
+    ("seed", "entry", "restricted_at"),
+    [(1, "B", "entry"), pytest.param(1, "L", "target", marks=pytest.mark.long), pytest.param(2, "L", "both", marks=pytest.mark.long)],
+)
 def test_a_team_has_no_more_through_other_brokers(make_broker, seed, entry, restricted_at):
     site = Site(make_broker, seed)
     peer = link_to(site, make_broker)[entry]

@@ -288,6 +288,7 @@ def test_two_subscriptions_that_overlap_get_a_publication_each(broker):
     assert client.receiver("Q").accept(2) == [1, 1]
 
 
+@pytest.mark.long
 def test_ten_thousand_filters_at_once(broker):
     """Each matches its own topic, and the broker answers others meanwhile."""
     links = []

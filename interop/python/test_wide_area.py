@@ -2,6 +2,8 @@
 
 import random
 
+import pytest
+
 from harness import Cluster, eventually, proves
 from harness.cluster import FAILOVER_S
 
@@ -42,6 +44,7 @@ def test_operators_see_the_line_at_both_ends(make_broker):
     proves("LNK-28")
 
 
+@pytest.mark.long
 def test_a_large_message_between_secured_clusters_stays_whole_through_a_failover_at_either_end(make_broker, monkeypatch):
     monkeypatch.setenv("POSTROAD_USER", ADMIN["user"])
     monkeypatch.setenv("POSTROAD_PASSWORD", ADMIN["password"])

@@ -37,8 +37,10 @@ const FIRST_JAVA: &str = "ActiveMqProtocolsTest";
 pub(crate) enum Part {
     /// The tests of `cargo xtask test`.
     First,
-    /// All others.
+    /// The other tests of `cargo xtask ci`.
     Rest,
+    /// The Python tests with the mark `long`.
+    Long,
 }
 
 /// Builds the broker, and runs a part of a suite.
@@ -50,7 +52,11 @@ pub(crate) fn part(
 ) -> Result<(), String> {
     let selection = match (suite, part) {
         ("python", Part::First) => FIRST_PYTHON.map(String::from).to_vec(),
-        ("python", Part::Rest) => FIRST_PYTHON.map(|file| format!("--ignore={file}")).to_vec(),
+        ("python", Part::Rest) => {
+            let ignored = FIRST_PYTHON.map(|file| format!("--ignore={file}"));
+            ["-m", "not long"].map(String::from).into_iter().chain(ignored).collect()
+        }
+        ("python", Part::Long) => ["-m", "long"].map(String::from).to_vec(),
         ("java", Part::First) => vec!["--projects=jakarta".to_owned(), format!("-Dtest={FIRST_JAVA}")],
         // The second pattern is Surefire's default, for nested classes.
         ("java", Part::Rest) => vec![format!("-Dsurefire.excludes=**/{FIRST_JAVA}.java,**/*$*")],

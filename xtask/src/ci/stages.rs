@@ -117,6 +117,7 @@ fn add_long(stages: &mut Stages) {
     stages.add("release build", |workspace, _| rust::build(workspace, true).map(drop));
     stages.add("optimised build", |workspace, _| slow::build_optimised(workspace).map(drop));
     stages.add("optimised tests", slow::optimised);
+    stages.add("long python", |workspace, report| interop::part(workspace, "python", Part::Long, report));
     for release in &releases::RELEASES {
         let version = release.version;
         stages.add(format!("beside {version}"), move |workspace, report| release.beside(workspace, report));
