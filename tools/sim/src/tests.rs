@@ -373,6 +373,12 @@ fn old_or_incomplete_routing_entries_end_no_wait() {
     }
 }
 
+/// The former owner has kept messages through its own claim, and a broker that was cut off owns their key too.
+#[test]
+fn a_second_owner_gets_no_messages_before_those_of_the_first() {
+    passes(network::run_branches, of_seed(3519, Plan { operations: 300, ..SHARING }));
+}
+
 /// A dispatch is due when the second hub's answer arrives.
 #[test]
 fn a_leaf_reviews_the_owners_before_it_forwards() {

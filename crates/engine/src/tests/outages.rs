@@ -147,7 +147,7 @@ fn an_isolated_broker_keeps_its_later_messages_from_its_own_consumers() {
 #[test]
 fn an_isolated_broker_waits_for_messages_that_a_former_owner_has_passed_on() {
     for (settings, facts) in KEYS {
-        let mut net = linked(&[(0, 1), (1, 2)]);
+        let mut net = network(&vec![(0, None, 9), (1, None, 9)]);
         play(&mut net, &format!("abc: queue jobs {settings}\nb: consume B jobs credit=1"));
         play(&mut net, &format!("a: publish jobs 0..2{facts}\nb: got B = 0; ack B 0"));
         stop(&mut net, 0);
@@ -533,5 +533,41 @@ fn messages_that_are_divided_after_their_entry_broker_was_lost_wait_for_it() {
         net.down = None;
         play(&mut net, "pass 30");
         assert_eq!(texts(&net, 4, "E"), ["1", "2", "3", "4", "5", "6"]);
+    }
+}
+
+#[test]
+fn messages_that_must_go_back_stay_before_the_later_ones_of_their_lost_entry_broker() {
+    for (settings, facts) in KEYS {
+        let mut net = linked(&[(0, 1), (1, 2)]);
+        play(&mut net, &format!("abc: queue jobs {settings}\nb: consume B jobs credit=1"));
+        play(&mut net, &format!("a: publish jobs 0..2{facts}\nb: got B = 0; ack B 0"));
+        stop(&mut net, 0);
+        play(&mut net, "pass 70\nb: close B\nc: consume C jobs credit=0\npass 9\nc: stored jobs = 1 2");
+        play(&mut net, "c: close C\nb: consume B2 jobs credit=0\npass 20");
+        net.down = None;
+        play(
+            &mut net,
+            &format!("pass 9\na: publish jobs 3{facts}\npass 2\nb: close B2\na: consume A jobs\npass 9"),
+        );
+        assert_eq!(texts(&net, 0, "A"), ["1", "2", "3"]);
+    }
+}
+
+#[test]
+fn later_messages_wait_for_an_owner_that_has_won_in_a_partition_and_got_earlier_ones_since() {
+    for (settings, facts) in KEYS {
+        let mut net = linked(&[(0, 1), (1, 2)]);
+        bar(&mut net, [1, 2]);
+        play(&mut net, &format!("abc: queue jobs {settings}\nb: consume B jobs credit=0"));
+        play(&mut net, &format!("a: publish jobs 1{facts}\npass 9\nb: close B\npass 9"));
+        play(&mut net, &format!("c: consume C jobs credit=1; publish jobs 9{facts}; got C = 9"));
+        net.barred = None;
+        play(&mut net, "pass 9\nb: stored jobs =");
+        stop(&mut net, 2);
+        play(&mut net, &format!("pass 9\na: consume A jobs; publish jobs 2{facts}\npass 20\na: got A ="));
+        play(&mut net, "c: ack C 9; close C");
+        net.down = None;
+        play(&mut net, "pass 30\na: got A = 1 2");
     }
 }

@@ -103,10 +103,12 @@ impl Peers {
         KeySet::union(self.statements.values().map(|it| it.owns | it.renewing | it.in_doubt | it.claimed()))
     }
 
-    /// The keys that a member owns or is about to own.
+    /// The keys that a member owns or is about to own, unless another one owns them too, as after a partition.
     #[must_use]
     pub fn keys_of(&self, member: BrokerId) -> KeySet {
-        self.statements.get(&member).map(|it| it.owns | it.renewing | it.claimed()).unwrap_or_default()
+        let rivals = self.statements.iter().filter(|(at, _)| **at != member).map(|(_, it)| it.owns);
+        let keys = self.statements.get(&member).map(|it| it.owns | it.renewing | it.claimed());
+        keys.unwrap_or_default() - KeySet::union(rivals)
     }
 
     /// Whether a leaf must watch all keys: the queue is exclusive, or release 0.3 waits for its answer to each claim.

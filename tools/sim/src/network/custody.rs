@@ -12,7 +12,7 @@ use crate::check::recovery::{Checkpoints, check_start, hash};
 use crate::messages::Messages;
 use postroad_durable::Use;
 use postroad_model::id::{BodyId, BrokerId, EventId, FlowKey, StoreKey};
-use postroad_record::{PagedEvent, Record, Removal, StoredEvent};
+use postroad_record::{Fact, PagedEvent, Record, Removal, StoredEvent};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The steps in one data folder, and what they say of messages.
@@ -39,6 +39,8 @@ pub(super) struct Account {
     flows: BTreeMap<FlowKey, (StoreKey, u64)>,
     /// The highest number that each flow has given to a message.
     highest_given: BTreeMap<FlowKey, u64>,
+    /// Whether it has begun to resend messages of which a relay may have a copy (NET-1308).
+    pub(super) has_resent: bool,
 }
 
 impl Account {
@@ -151,6 +153,7 @@ impl Account {
 
     fn apply(&mut self, record: &Record, messages: &Messages) {
         match record {
+            Record::Fact(fact) => self.has_resent |= matches!(**fact, Fact::Resends { .. }),
             Record::Body { id, annotations, bytes } => {
                 self.bodies
                     .extend(messages.read_stored(bytes.clone(), *annotations).map(|number| (*id, number)));

@@ -294,10 +294,11 @@ pub(super) fn wait(network: &mut Network, half_seconds: u32) -> Result<(), Viola
     Ok(())
 }
 
-/// No broker got a message again from the other one, also where it recognised it. After a restore it may, and a publication may
-/// take several routes.
+/// No broker got a message again from the other one, also where it recognised it. After a restore it may, a publication may
+/// take several routes, and a relay passes on its copy of a message that was resent.
 fn check_duplicates(network: &mut Network) -> Result<(), Violation> {
-    if !network.restores.is_empty() || network.names == super::order::NAMES {
+    let has_resent = network.accounts.iter().any(|account| account.has_resent);
+    if has_resent || !network.restores.is_empty() || network.names == super::order::NAMES {
         return Ok(());
     }
     let now = network.now;

@@ -173,6 +173,7 @@ pub(crate) fn review(broker: &mut Broker, name: &Arc<str>) {
     state.federation.ownership.agreements.handle(name, Event::Review(Box::new(review)), state.now.mono);
     perform_actions(broker, &circle, (in_doubt.all, rerouted.own));
     if let Some(key) = key {
+        holdings::follow_missed_claims(&mut broker.storage, key);
         hold_groups(broker, key);
         route_history::review_bounced(broker, key);
         allow_resending(&mut broker.storage.state, key, &circle);

@@ -3,7 +3,7 @@
 
 use crate::federation::ownership::records;
 use crate::federation::ownership::records::Fact;
-use crate::federation::ownership::{lost_relay, recall, route_history};
+use crate::federation::ownership::{lost_relay, recall};
 use crate::state::State;
 use crate::storage::Storage;
 use postroad_model::id::{BrokerId, StoreKey};
@@ -122,16 +122,11 @@ pub(super) fn missing_name(state: &mut State, queue: StoreKey, broker: BrokerId)
     roster.map(|it| it.name.as_str().into())
 }
 
-/// Names such a broker if messages of a key have gone on from here. Only that broker can merge them with those that are left.
-/// Returns whether it has got its name now.
-pub(super) fn name_if_divided(storage: &mut Storage, queue: StoreKey, broker: BrokerId, key: u16) -> bool {
-    let state = &mut storage.state;
-    let name = missing_name(state, queue, broker).filter(|_| route_history::has_key(state, queue, key));
-    let is_new = name.is_some();
-    if is_new {
-        set_name(storage, queue, broker, name);
-    }
-    is_new
+/// Gives such a broker its name, so that its messages return to it. Returns whether the name was missing.
+pub(super) fn add_missing_name(storage: &mut Storage, queue: StoreKey, broker: BrokerId) -> bool {
+    let Some(name) = missing_name(&mut storage.state, queue, broker) else { return false };
+    set_name(storage, queue, broker, Some(name));
+    true
 }
 
 fn forget(storage: &mut Storage, queue: StoreKey, brokers: &[BrokerId]) {

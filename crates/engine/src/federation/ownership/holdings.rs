@@ -553,24 +553,46 @@ pub(super) fn hear_reply(storage: &mut Storage, queue: &str, reply: &Question) {
     storage.work.schedule(Task::Talk);
 }
 
-/// A neighbour has no messages of these keys left for their `former` owner. It may have passed them on to the present ones, unless it
-/// is a leaf.
+/// A neighbour has no messages of these keys left for their `former` owner. It may have passed them on to the present ones.
 fn follow_new_owners(storage: &mut Storage, queue: StoreKey, to: &Arc<str>, former: BrokerId, keys: KeySet) {
-    let State { federation, stores, .. } = &storage.state;
-    if keys.is_empty()
-        || federation.peers.links.values().any(|link| link.leads_to(to) && link.leads_to_leaf())
-    {
-        return;
+    let name = Arc::clone(&storage.state.stores[queue].name);
+    for (owner, keys) in new_owners(&storage.state, queue, to, former, keys) {
+        add(storage, &name, to, Target::Owner(owner), Given::Keys(keys));
+        route_history::pass_on(storage, queue, to, (former, owner), keys);
     }
+}
+
+/// A key that is still on a trail has got its new owner without this broker, so its messages may go there at any time. That owner
+/// may be lost before a reply tells of it.
+pub(super) fn follow_missed_claims(storage: &mut Storage, queue: StoreKey) {
+    let (state, name) = (&storage.state, Arc::clone(&storage.state.stores[queue].name));
+    let (holdings, mut missed) = (&state.federation.ownership.holdings, Vec::new());
+    for Holding { to, target, keys, .. } in holdings.of(&name).filter(|it| !it.is_in_doubt) {
+        let Target::Owner(former) = *target else { continue };
+        let keys = *keys & route_history::keys_on_trail(state, queue, to, former);
+        for (owner, keys) in new_owners(state, queue, to, former, keys) {
+            let known = holdings.of(&name).find(|it| it.to == *to && it.target == Target::Owner(owner));
+            missed.push((Arc::clone(to), owner, keys - known.map(|it| it.keys).unwrap_or_default()));
+        }
+    }
+    for (to, owner, keys) in missed.into_iter().filter(|(.., keys)| !keys.is_empty()) {
+        add(storage, &name, &to, Target::Owner(owner), Given::Keys(keys));
+    }
+}
+
+/// The other owners to which a neighbour would pass messages of these keys, each with its part of them. A leaf passes on nothing.
+fn new_owners(
+    State { federation, stores, .. }: &State,
+    queue: StoreKey,
+    to: &str,
+    former: BrokerId,
+    keys: KeySet,
+) -> Vec<(BrokerId, KeySet)> {
     let owners =
         stores[queue].expect_queue().routes.assignment().into_iter().flat_map(Assignment::remote_owners);
-    let owners: Vec<_> =
-        owners.filter(|(owner, owned)| *owner != former && !(*owned & keys).is_empty()).collect();
-    let name = Arc::clone(&stores[queue].name);
-    for (owner, owned) in owners {
-        add(storage, &name, to, Target::Owner(owner), Given::Keys(owned & keys));
-        route_history::pass_on(storage, queue, to, (former, owner), owned & keys);
-    }
+    let is_leaf = || federation.peers.links.values().any(|link| link.leads_to(to) && link.leads_to_leaf());
+    let parts = owners.map(|(owner, owned)| (owner, owned & keys));
+    parts.filter(|(owner, keys)| *owner != former && !keys.is_empty() && !is_leaf()).collect()
 }
 
 /// Drops the holdings for which `is_over` holds, and returns their queues.

@@ -234,7 +234,10 @@ impl Recall {
                             && !route_history::has_key(state, key, of)
                     };
                     if let Some(of) = of.filter(|of| self.keys.has(*of) && (is_there || !has_all(*of))) {
-                        if entry_brokers::name_if_divided(&mut broker.storage, key, home, of) {
+                        // Only the entry broker can merge what is left here with what has gone on.
+                        if route_history::has_key(state, key, of)
+                            && entry_brokers::add_missing_name(&mut broker.storage, key, home)
+                        {
                             self.next = 0;
                             continue;
                         }

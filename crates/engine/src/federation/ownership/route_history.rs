@@ -25,6 +25,7 @@ use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
+use postroad_model::compatibility::Behaviour;
 use postroad_model::id::{BrokerId, EventId, StoreKey};
 use postroad_network::ownership::{Assignment, GRACE_MS, KeySet, Peers, Votes, WHOLE_QUEUE};
 use postroad_record::{Record, StoredEvent};
@@ -336,8 +337,12 @@ pub(crate) fn recall_stranded(storage: &mut Storage, queue: StoreKey, id: EventI
         if leaf::must_look_up(&mut storage.state, queue, home) {
             return true;
         }
-        if let Some(key) = key_of(&storage.state, queue, id) {
-            entry_brokers::name_if_divided(storage, queue, home, key);
+        // A message that begins anew loses its place before those that its entry broker sends when it is back.
+        let always_waits = storage.state.compatibility.has(Behaviour::OrderWithoutClocks);
+        if key_of(&storage.state, queue, id)
+            .is_some_and(|key| always_waits || has_key(&storage.state, queue, key))
+        {
+            entry_brokers::add_missing_name(storage, queue, home);
         }
         if recall::way_to_absent(&mut storage.state, queue, home).is_none() {
             // It may only be restarting.
@@ -426,6 +431,14 @@ pub(super) fn forwarded_keys(state: &State, queue: StoreKey) -> KeySet {
     KeySet::union(trails.filter(|trail| trail.owner.is_some()).map(|trail| trail.keys))
         | state.federation.ownership.holdings.keys(&state.stores[queue].name)
         | recall::partly_returned(state, &state.stores[queue].name, |_| true)
+}
+
+/// The keys of the trail over a neighbour to an owner, except those that a claim has sent home.
+pub(super) fn keys_on_trail(state: &State, queue: StoreKey, to: &str, owner: BrokerId) -> KeySet {
+    let mut trails =
+        state.federation.ownership.route_histories.get(&queue).into_iter().flat_map(|trails| &trails.all);
+    let trail = trails.find(|it| *it.to == *to && it.owner == Some(owner));
+    trail.map(|it| it.keys - it.settled - it.returning).unwrap_or_default()
 }
 
 /// The keys whose messages may be on the routes over some neighbours.
@@ -708,28 +721,27 @@ pub(super) fn forget(broker: &mut Broker, queue: StoreKey, keys: KeySet) {
         *skipped = *skipped - keys;
         !skipped.is_empty()
     });
-    // An owner of release 0.3 makes no claim for a recall.
-    let awaits_relay = |trail: &&TakenRoute| {
+    let awaited_keys = |trail: &TakenRoute| {
+        // An owner of release 0.3 makes no claim for a recall.
+        let claims = |it: &_| federation.routing.network.as_ref().is_some_and(|net| net.follows_recalls(*it));
+        let owner =
+            trail.owner.filter(|_| is_strict && trail.presence.0 == Presence::InCircle).filter(claims)?;
         let is_relay =
-            |owner| federation.routing.named_brokers.get(&trail.to) != Some(&owner) || hubs.contains(&owner);
-        let claims = |owner| federation.routing.network.as_ref().is_some_and(|it| it.follows_recalls(owner));
-        is_strict
-            && trail.presence.0 == Presence::InCircle
-            && trail.owner.is_some_and(|it| is_relay(it) && claims(it))
+            federation.routing.named_brokers.get(&trail.to) != Some(&owner) || hubs.contains(&owner);
+        // A claim may have been won just before an owner was back.
+        Some((Arc::clone(&trail.to), trail.owner, if is_relay { trail.keys } else { trail.reopened }))
     };
-    let relayed: Vec<_> =
-        trails.all.iter().filter(awaits_relay).map(|it| (Arc::clone(&it.to), it.owner)).collect();
+    let awaited: Vec<_> = trails.all.iter().filter_map(awaited_keys).collect();
     remove(broker, queue, |trail, store, in_doubt| {
-        let leaving = trail.keys & (keys - in_doubt - trail.suspended);
-        if !relayed.iter().any(|(to, owner)| *to == trail.to && *owner == trail.owner) {
-            return leaving;
-        }
+        let ending = trail.keys & (keys - in_doubt - trail.suspended);
+        let awaited = awaited.iter().find(|(to, owner, _)| *to == trail.to && *owner == trail.owner);
+        let leaving = ending & awaited.map(|(.., keys)| *keys).unwrap_or_default();
         // The relay's answer may have overtaken the last messages. None was given for an interrupted key.
         trail.votes.void(leaving - trail.returning - trail.interrupted);
         trail.returning = trail.returning | leaving;
         trail.latest.keep_confirmed(store, leaving);
         trail.groups.remove(leaving);
-        KeySet::default()
+        ending - leaving
     });
     if was_waiting {
         agreement::dispatch_again(broker, queue);
