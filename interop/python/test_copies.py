@@ -269,14 +269,78 @@ def test_a_repaired_reply_address_causes_no_second_copy(broker):
     assert depths(broker, "q", "audit") == [1, 1]
 
 
-def test_a_dead_letter_on_a_topic_is_not_copied_again(broker):
-    broker.api.must("PUT", "policies", "p", body={"queue": "q", "dead_letter_queue": "topic://dead"})
-    audited(broker).channels("dead")
-    broker.queues("failed", copy_to="audit")
-    broker.join("dead", "failed")
-    dead_letter(broker, "q")
-    eventually(lambda: depths(broker, "failed"), [1])
-    assert depths(broker, "audit") == [1]
+def copying_elsewhere(broker, copy_to="other"):
+    """The queue own copies elsewhere, beside the audited queue q."""
+    audited(broker).queues("other")
+    broker.queues("own", copy_to=copy_to)
+    return broker
+
+
+def move(broker, source, target):
+    return broker.api.call("POST", "queues", source, "messages", 1, "resend", body={"to": target})
+
+
+@pytest.mark.parametrize("source", ["own", "DLQ"])
+def test_a_message_that_another_queue_has_copied_is_copied_after_a_move(broker, source):
+    copying_elsewhere(broker)
+    if source == "DLQ":
+        dead_letter(broker, "own")
+    else:
+        broker.connect().sender("own").send("x")
+    assert move(broker, source, "q").status == 200
+    assert depths(broker, "other", "q", "audit") == [1, 1, 1]
+    proves("QU-24")
+
+
+def test_a_dead_letter_that_is_moved_back_to_its_queue_is_not_copied_again(broker):
+    dead_letter(audited(broker), "q")
+    assert move(broker, "DLQ", "q").status == 200
+    assert depths(broker, "q", "audit") == [1, 1]
+
+
+def test_a_dead_letter_of_another_queue_is_copied_after_a_join(broker):
+    broker.api.must("PUT", "policies", "p", body={"queue": "own", "dead_letter_queue": "topic://dead"})
+    copying_elsewhere(broker).channels("dead")
+    broker.join("dead", "q")
+    dead_letter(broker, "own")
+    eventually(lambda: depths(broker, "other", "q", "audit"), [1, 1, 1])
+    proves("QU-24")
+
+
+def test_a_queue_that_requires_a_copy_refuses_a_moved_copy(broker):
+    copying_elsewhere(broker).connect().sender("own").send("x")
+    assert move(broker, "other", "q").body["code"] == "Q_TYPE"
+    assert depths(broker, "other", "q") == [1, 0]
+    proves("QU-24")
+
+
+@pytest.mark.parametrize("path", ["join", "link"])
+def test_a_copy_that_reaches_a_queue_that_requires_a_copy_is_a_dead_letter(make_broker, path):
+    broker = audited(make_broker(name="B"))
+    source = broker if path == "join" else make_broker(name="A")
+    if path == "join":
+        broker.channels("log")
+        broker.join("log", "q")
+    else:
+        source.link(broker)
+    target = "log" if path == "join" else "q@B"
+    source.queues("own", copy_to=target)
+    client = source.connect()
+    client.sender("own").send("copy", durable=True)
+    client.sender(target).send("behind it", durable=True)
+    eventually(lambda: bodies(broker, "q"), ["behind it"])
+    assert (bodies(broker, "audit"), bodies(broker, "DLQ")) == (["behind it"], ["copy"])
+    proves("QU-24")
+
+
+def test_a_queue_that_is_mirrored_to_a_topic_accepts_copies(broker):
+    broker.channels("mirror")
+    broker.queues("q", "reader", copy_to="topic://mirror", copy_required=True)
+    broker.join("mirror", "reader")
+    broker.connect().sender("q").send("x")
+    await_idle(broker)
+    assert broker.stored("mirror", "queue:reader", "queue:DLQ") == [1, 1, 0]
+    proves("QU-24")
 
 
 @pytest.mark.parametrize("prefix", ["topic://", ""])

@@ -29,8 +29,30 @@ const FLAGS: [(&str, &str, u32); 6] = [
 const NOT_RETURNED: u32 = 0x8000_0000;
 /// Set by the broker: a consumer may have had the message before a restart, at another broker or in another queue (AK-10).
 const MAYBE_SENT: u32 = 0x4000_0000;
-/// Set by the broker: the message is the copy that a queue has made, or has had its copy (QU-24).
-const COPIED: u32 = 0x2000_0000;
+/// Set by the broker: two bits for the [`CopyMark`].
+const COPY_MARK: u32 = 0x3000_0000;
+
+/// What a message has to do with the copies that queues make (QU-24).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[repr(u32)]
+pub enum CopyMark {
+    /// The next queue with `copy_to` copies it.
+    Uncopied = 0,
+    /// It is a copy, so no queue copies it.
+    IsCopy = 0x1000_0000,
+    /// Its queue has copied it, here or at the broker that forwarded it.
+    Copied = 0x2000_0000,
+    /// A dead letter that its queue had copied. Any other queue copies it.
+    CopiedBeforeFailure = 0x3000_0000,
+}
+
+impl CopyMark {
+    /// Whether a queue with `copy_to` copies such a message.
+    #[must_use]
+    pub const fn needs_copy(self) -> bool {
+        matches!(self, Self::Uncopied | Self::CopiedBeforeFailure)
+    }
+}
 
 /// Which reports the sender of a message asked for. The number has the bits of IBM MQ's report options.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -102,7 +124,7 @@ impl ReportOptions {
     /// The same for the bits that a peer broker sends, which may have all of a broker's marks.
     #[must_use]
     pub const fn from_peer(bits: u32) -> Self {
-        Self(bits & (Self::known() | NOT_RETURNED | MAYBE_SENT | COPIED))
+        Self(bits & (Self::known() | NOT_RETURNED | MAYBE_SENT | COPY_MARK))
     }
 
     /// The number.
@@ -162,22 +184,47 @@ impl ReportOptions {
         self.0 & MAYBE_SENT != 0
     }
 
-    /// The same with the mark of a message that no queue copies again.
+    /// The same with another copy mark.
     #[must_use]
-    pub const fn copied(self) -> Self {
-        Self(self.0 | COPIED)
+    pub const fn with_copy_mark(self, mark: CopyMark) -> Self {
+        Self(self.0 & !COPY_MARK | mark as u32)
     }
 
-    /// Whether the message has that mark.
+    /// The message's copy mark.
     #[must_use]
-    pub const fn is_copied(self) -> bool {
-        self.0 & COPIED != 0
+    pub const fn copy_mark(self) -> CopyMark {
+        match (self.0 & COPY_MARK) >> COPY_MARK.trailing_zeros() {
+            0 => CopyMark::Uncopied,
+            1 => CopyMark::IsCopy,
+            2 => CopyMark::Copied,
+            _ => CopyMark::CopiedBeforeFailure,
+        }
+    }
+
+    /// The same for a message that becomes a dead letter.
+    #[must_use]
+    pub const fn dead_lettered(self) -> Self {
+        match self.copy_mark() {
+            CopyMark::Copied => self.with_copy_mark(CopyMark::CopiedBeforeFailure),
+            CopyMark::CopiedBeforeFailure => self.with_copy_mark(CopyMark::Uncopied),
+            CopyMark::Uncopied | CopyMark::IsCopy => self,
+        }
+    }
+
+    /// The same for a message that is moved. `is_retry`: a dead letter returns to the queue where it failed.
+    #[must_use]
+    pub const fn moved(self, is_retry: bool) -> Self {
+        match self.copy_mark() {
+            CopyMark::IsCopy => self,
+            CopyMark::CopiedBeforeFailure if is_retry => self.with_copy_mark(CopyMark::Copied),
+            _ => self.with_copy_mark(CopyMark::Uncopied),
+        }
     }
 
     /// What the broker has noted, for a copy that causes no reports.
     #[must_use]
     pub const fn only_marks(self) -> Self {
-        Self(self.0 & (NOT_RETURNED | COPIED))
+        Self(self.0 & (NOT_RETURNED | COPY_MARK))
     }
 
     /// Whether the message may go back to its reply-to.

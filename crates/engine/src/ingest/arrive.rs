@@ -130,7 +130,10 @@ impl Broker {
     ) -> Arrival {
         let (facts, topic) =
             (Facts::of(parcel), parcel.extra.as_ref().and_then(|extra| extra.topic.as_deref()));
-        let may_be_copied = !parcel.report_options().is_copied();
+        let may_be_copied = match self.check_copy_mark(target, parcel.report_options()) {
+            Ok(may_be_copied) => may_be_copied,
+            Err(refusal) => return Arrival::Refused(refusal),
+        };
         let candidate = Candidate { topic, may_be_copied, ..Candidate::new(Body::Held(parcel.body), &facts) };
         if let Err(refusal) = self.admit(target, Source::Forwarded, &candidate) {
             return refusal.into();

@@ -1,7 +1,7 @@
 //! The copy that a queue with `copy_to` makes of each new message, in the message's own step (QU-24).
 //!
 //! Admission checks a required copy, so that [`Broker::enter`] can store it without a refusal. A stored copy and its message both get a
-//! mark, which joins, subscriptions and links keep. So no queue copies either of them again.
+//! [`CopyMark`]. A copy keeps its mark for ever. That of the message holds only for its queue, also at the brokers that it is forwarded to.
 
 use crate::broker::Broker;
 use crate::client::place::Placed;
@@ -13,8 +13,10 @@ use crate::state::State;
 use crate::store::Store;
 use postroad_model::address::Address;
 use postroad_model::id::{BodyId, EventId, StoreKey, StoreUid};
+use postroad_model::inherit::outlet_topic;
 use postroad_model::name::check_name_length;
 use postroad_model::refusal::{Code, Refusal};
+use postroad_model::report::{CopyMark, ReportOptions};
 use postroad_record::Extra;
 use postroad_resolver::Intent;
 use std::sync::Arc;
@@ -87,16 +89,36 @@ impl Broker {
     /// The address leads nowhere, to a queue of commands, or to a queue that requires a copy itself.
     pub(crate) fn place_of_copies(&mut self, key: StoreKey) -> Result<Option<Placed>, Refusal> {
         let Some(placed) = self.place_of_copy_to(key)? else { return Ok(None) };
-        // A copy is not copied again, so it would evade that queue's own copy.
-        if self.storage.state.stores[placed.store].requires_copy()
-            && !matches!(self.place_of_copy_to(placed.store), Ok(None))
-        {
-            let name = self.storage.state.stores[placed.store].name.to_string();
-            let text =
-                format!("'{name}' has 'copy_required', so it accepts no copies: copy to another queue");
-            return Err(Refusal::new(Code::QType, name, text));
-        }
+        self.check_accepts_copies(placed.store)?;
         Ok(Some(placed))
+    }
+
+    /// A copy is not copied again, so it would evade a store's own required copy.
+    #[cold]
+    fn check_accepts_copies(&mut self, key: StoreKey) -> Result<(), Refusal> {
+        let store = &self.storage.state.stores[key];
+        // A policy that mirrors all queues to topics also covers the queues that those topics fill.
+        let is_mirrored =
+            store.queue().and_then(|it| outlet_topic(it.settings.copy_to.as_deref()?)).is_some();
+        if !store.requires_copy() || is_mirrored || matches!(self.place_of_copy_to(key), Ok(None)) {
+            return Ok(());
+        }
+        let name = self.storage.state.stores[key].name.to_string();
+        let text =
+            format!("'{name}' has 'copy_required', so it accepts no copies: send them to another queue");
+        Err(Refusal::new(Code::QType, name, text))
+    }
+
+    /// Whether a store that copies would copy a message with these marks.
+    ///
+    /// # Errors
+    /// It is a copy, and the store accepts none.
+    #[inline]
+    pub(super) fn check_copy_mark(&mut self, key: StoreKey, report: ReportOptions) -> Result<bool, Refusal> {
+        if report.copy_mark() == CopyMark::IsCopy {
+            self.check_accepts_copies(key)?;
+        }
+        Ok(report.copy_mark().needs_copy())
     }
 
     fn place_of_copy_to(&mut self, key: StoreKey) -> Result<Option<Placed>, Refusal> {
@@ -174,7 +196,7 @@ impl Broker {
         false
     }
 
-    /// Stores a message that has no mark yet, and its copy.
+    /// Stores a message that needs a copy, and that copy.
     #[cold]
     pub(super) fn enter_with_copy(
         &mut self,
@@ -193,9 +215,10 @@ impl Broker {
         // Without a copy it gets no mark, so the next queue with `copy_to` copies it.
         let Ok(Some(placed)) = placed else { return self.enter_without_copy(key, body, facts, extra, entry) };
         let mut original = extra.map(Arc::unwrap_or_clone).unwrap_or_default();
-        original.report = original.report.copied();
+        original.report = original.report.with_copy_mark(CopyMark::Copied);
         let publisher = Extra::publisher_of(original.sender(), None);
-        let copy = Extra { publisher, report: original.report.only_marks(), ..Extra::default() };
+        let report = original.report.only_marks().with_copy_mark(CopyMark::IsCopy);
+        let copy = Extra { publisher, report, ..Extra::default() };
         let original = share(&mut self.storage.state.runtime.latest_extras.original, original);
         let sent = self.storage.state.bytes_of_copy(body);
         self.storage.state.bodies.hold(body, false);

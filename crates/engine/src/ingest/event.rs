@@ -77,7 +77,9 @@ impl Broker {
         if !entry.is_wanted {
             return None;
         }
-        if self.storage.state.stores[key].copies() && extra.as_ref().is_none_or(|it| !it.report.is_copied()) {
+        if self.storage.state.stores[key].copies()
+            && extra.as_ref().is_none_or(|it| it.report.copy_mark().needs_copy())
+        {
             return self.enter_with_copy(key, body, facts, extra, entry);
         }
         self.enter_without_copy(key, body, facts, extra, entry)

@@ -150,7 +150,7 @@ pub(crate) struct Candidate<'a> {
     pub(crate) is_retained: bool,
     /// The header of a dead letter, whose fields can be publish keys.
     pub(crate) extra: Option<&'a Arc<Extra>>,
-    /// It is going to [`Broker::enter`] without the mark of a copied message.
+    /// It is going to [`Broker::enter`] with a mark that needs a copy.
     pub(crate) may_be_copied: bool,
 }
 

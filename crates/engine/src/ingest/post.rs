@@ -62,7 +62,7 @@ impl Broker {
             Sent::New(message) => Body::New(message),
             Sent::Held(body) => Body::Held(*body),
         };
-        let may_be_copied = !extra.report.is_copied();
+        let may_be_copied = self.check_copy_mark(target, extra.report)?;
         self.admit(target, source, &Candidate { may_be_copied, ..Candidate::new(body, facts) })?;
         extra.transit = match envelope {
             Some(envelope) => Some(Arc::new(Transit { from, user, ..Transit::clone(&envelope) })),

@@ -227,7 +227,10 @@ fn send(
             let transit = event.extra.as_ref().and_then(|extra| extra.transit.clone());
             let joined = joined.map(way_so_far).unwrap_or_default();
             let publisher = Extra::publisher_of(event.sender(), None);
-            let extra = Extra { transit, publisher, report: event.report_options(), ..joined };
+            let is_retry = place_of_dead(event)
+                .is_ok_and(|failed| failed.name == address.name && failed.broker == address.broker);
+            let extra =
+                Extra { transit, publisher, report: event.report_options().moved(is_retry), ..joined };
             let facts = Facts { expires: life_left(&broker.storage.state, key, event), ..Facts::of(event) };
             (Sent::Held(event.body), address, facts, extra)
         }
@@ -326,6 +329,7 @@ fn way_so_far(extra: &Extra) -> Extra {
 /// Lets such a publication or event arrive. It keeps its way so far, and does not go back to brokers whose subscribers have had it.
 fn arrive_after_all(broker: &mut Broker, store: StoreKey, letter: &StoredEvent) -> Result<(), Refusal> {
     let mut extra = letter.extra.as_deref().cloned().unwrap_or_default();
+    extra.report = extra.report.moved(true);
     if extra.dead.take().is_some_and(|dead| dead.reason == Code::ForgedOrigin.as_str()) {
         extra.origin = None;
     }

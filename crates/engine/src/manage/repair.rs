@@ -133,7 +133,7 @@ fn check_reports(
         None => ReportOptions::default(),
     };
     // The mark of a copied message is not about the address (QU-24).
-    let asked = if before.is_copied() { asked.copied() } else { asked };
+    let asked = asked.with_copy_mark(before.copy_mark());
     let report = principal.map_or(Ok(asked), |user| state.reports_for(|| user, asked, message))?;
     if report != before {
         Arc::make_mut(event.extra.get_or_insert_default()).report = report;

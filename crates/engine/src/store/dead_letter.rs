@@ -198,7 +198,7 @@ impl Broker {
         }
         let dead = Some(Box::new(self.storage.state.header(event, dest, cause)));
         let (publisher, report) =
-            (Extra::publisher_of(event.sender(), None), event.report_options().only_marks());
+            (Extra::publisher_of(event.sender(), None), event.report_options().only_marks().dead_lettered());
         let extra = Extra { dead, publisher, report, ..Extra::default() };
         let stays_on_disk = self.storage.state.bodies.on_disk(event.body) || self.writes_all_dead_letters();
         let facts = Facts { expires: 0, stays_on_disk, ..Facts::of(event) };
@@ -240,7 +240,8 @@ impl Broker {
         self.storage.protect_dead_letters(dead_store);
         let origin = self.storage.state.store(source).filter(|_| event.id > 0);
         let origin = origin.map(|store| self.storage.state.source_of(store).origin_of(event));
-        let before = event.extra.as_deref().cloned().unwrap_or_default();
+        let mut before = event.extra.as_deref().cloned().unwrap_or_default();
+        before.report = before.report.dead_lettered();
         let dead = Some(Box::new(self.storage.state.header(event, dest, cause)));
         let state = &self.storage.state;
         let is_new =
