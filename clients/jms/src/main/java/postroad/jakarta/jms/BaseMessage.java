@@ -151,7 +151,7 @@ public abstract class BaseMessage implements Message {
     @Override public String getJMSMessageID() throws JMSException { return Ids.fromQpid(qpid.getJMSMessageID()); }
     @Override public void setJMSMessageID(String id) throws JMSException { qpid.setJMSMessageID(Ids.toQpid(id)); }
     @Override public String getJMSCorrelationID() throws JMSException { return Ids.fromQpid(qpid.getJMSCorrelationID()); }
-    @Override public void setJMSCorrelationID(String id) throws JMSException { qpid.setJMSCorrelationID(Ids.toQpid(id)); }
+    @Override public void setJMSCorrelationID(String id) throws JMSException { qpid.setJMSCorrelationID(Ids.correlationToQpid(id)); }
     @Override public void setJMSCorrelationIDAsBytes(byte[] id) throws JMSException { qpid.setJMSCorrelationIDAsBytes(id == null ? null : Ids.fitted(id)); }
 
     @Override

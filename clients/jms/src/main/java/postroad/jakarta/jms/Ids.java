@@ -4,17 +4,25 @@ import java.math.BigInteger;
 import java.nio.ByteBuffer;
 import java.nio.charset.StandardCharsets;
 import java.util.Arrays;
+import java.util.LinkedHashSet;
+import java.util.List;
 import java.util.Locale;
 import java.util.Objects;
+import java.util.Set;
 import java.util.UUID;
 import java.util.concurrent.atomic.AtomicLong;
+import java.util.regex.MatchResult;
+import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 
 /** Message ids and correlation ids as IBM MQ has them: 24 bytes, written as `ID:` and 48 hexadecimal digits. */
-final class Ids {
+public final class Ids {
     static final int LENGTH = 24;
     private static final String QPID_PREFIX = "ID:AMQP_BINARY:";
     private static final Pattern OWN = Pattern.compile("ID:\\p{XDigit}{48}");
+    private static final Pattern SHORT = Pattern.compile("ID:(\\p{XDigit}{2}){1,23}");
+    /** The comparison of an id with hexadecimal digits. The first alternative skips string literals. */
+    private static final Pattern COMPARISON = Pattern.compile("'[^']*'|\\b(JMSCorrelationID)\\s*=\\s*'ID:(\\p{XDigit}+)'(?!')");
     private static final long PROCESS = UUID.randomUUID().getLeastSignificantBits();
     private static final AtomicLong SEQUENCE = new AtomicLong(UUID.randomUUID().getMostSignificantBits());
     private static final BigInteger FNV_OFFSET = new BigInteger("6c62272e07bb014262b821756295c58d", 16);
@@ -34,6 +42,33 @@ final class Ids {
     }
 
     static String toQpid(String id) { return id != null && OWN.matcher(id).matches() ? QPID_PREFIX + id.substring(3) : id; }
+
+    /** A correlation id for Qpid JMS. As in IBM MQ, `ID:` and fewer than 48 digits are bytes too, and are padded. */
+    static String correlationToQpid(String id) {
+        return toQpid(id != null && SHORT.matcher(id).matches() ? id + "0".repeat("ID:".length() + 2 * LENGTH - id.length()) : id);
+    }
+
+    /** In IBM MQ, `JMSCorrelationID = 'ID:6162'` compares the bytes of the MQMD, so it also finds the text `ab` and a padded binary id. */
+    public static String inSelector(String selector) {
+        return selector == null ? null : COMPARISON.matcher(selector).replaceAll(it -> Matcher.quoteReplacement(withOtherSpellings(it)));
+    }
+
+    private static String withOtherSpellings(MatchResult comparison) {
+        String digits = comparison.group(2);
+        if (digits == null || digits.length() % 2 != 0) {
+            return comparison.group();
+        }
+        byte[] bytes = lowBytes(new BigInteger(digits, 16), digits.length() / 2);
+        Set<String> spellings = new LinkedHashSet<>(List.of("ID:" + digits));
+        if (bytes.length < LENGTH) {
+            spellings.add(text(fitted(bytes)));
+        }
+        String decoded = new String(bytes, StandardCharsets.UTF_8).replaceFirst("\0+$", "");
+        if (decoded.matches("[^\\p{Cc}\ufffd]+")) {
+            spellings.add(decoded.replace("'", "''"));
+        }
+        return comparison.group(1) + " IN ('" + String.join("', '", spellings) + "')";
+    }
 
     /** The bytes padded with zeros, or truncated, to the length of an id. */
     static byte[] fitted(byte[] bytes) { return Arrays.copyOf(bytes, LENGTH); }

@@ -187,6 +187,25 @@ class MessagingTest {
         Message received = roundTrip(message);
         assertEquals("ID:01ff" + "00".repeat(22), received.getJMSCorrelationID());
         assertArrayEquals(Arrays.copyOf(new byte[] {1, -1}, 24), received.getJMSCorrelationIDAsBytes());
+        message.setJMSCorrelationID("ID:01FF");
+        assertEquals(received.getJMSCorrelationID(), roundTrip(message).getJMSCorrelationID());
+    }
+
+    @Test
+    void aSelectorWithHexadecimalDigitsFindsTextAndPaddedCorrelationIds() throws Exception {
+        String literal = "JMSCorrelationID = 'ID:612762'";
+        context.createProducer().setJMSCorrelationID("a'bc").setProperty("note", literal).send(queue, "other");
+        for (String digits : List.of("612762", "612762" + "00".repeat(21))) {
+            context.createProducer().setJMSCorrelationID("a'b").send(queue, "text");
+            context.createProducer().setJMSCorrelationIDAsBytes(new byte[] {'a', '\'', 'b'}).send(queue, "bytes");
+            String selector = "JMSCorrelationID='ID:" + digits + "'";
+            try (JMSConsumer consumer = context.createConsumer(queue, selector)) {
+                assertEquals(selector, consumer.getMessageSelector());
+                assertEquals("text", consumer.receiveBody(String.class, PATIENCE));
+                assertEquals("bytes", consumer.receiveBody(String.class, PATIENCE));
+            }
+        }
+        assertEquals("other", context.createConsumer(queue, "note = '" + literal.replace("'", "''") + "'").receiveBody(String.class, PATIENCE));
     }
 
     @Test

@@ -20,12 +20,14 @@ public class MQMessageConsumer implements MessageConsumer {
 
     final JmsMessageConsumer qpid;
     final MQDestination source;
+    private final String selector;
     private final BrokerConnection connection;
     private volatile MessageListener listener;
 
-    MQMessageConsumer(MQSession session, JmsMessageConsumer qpid, MQDestination source) {
+    MQMessageConsumer(MQSession session, JmsMessageConsumer qpid, MQDestination source, String selector) {
         this.qpid = qpid;
         this.source = source;
+        this.selector = selector;
         connection = session.connection();
     }
 
@@ -92,6 +94,6 @@ public class MQMessageConsumer implements MessageConsumer {
     }
 
     @Override public MessageListener getMessageListener() throws JMSException { return listener; }
-    @Override public String getMessageSelector() throws JMSException { return Failures.call(Failures.Action.OTHER, qpid::getMessageSelector); }
+    @Override public String getMessageSelector() throws JMSException { return Failures.call(Failures.Action.OTHER, qpid::getMessageSelector) == null ? null : selector; }
     @Override public void close() throws JMSException { Failures.run(Failures.Action.OTHER, qpid::close); }
 }

@@ -14,11 +14,13 @@ public class MQQueueBrowser implements QueueBrowser {
     private final MQSession session;
     private final QueueBrowser qpid;
     private final MQDestination source;
+    private final String selector;
 
-    MQQueueBrowser(MQSession session, QueueBrowser qpid, MQDestination source) {
+    MQQueueBrowser(MQSession session, QueueBrowser qpid, MQDestination source, String selector) {
         this.session = session;
         this.qpid = qpid;
         this.source = source;
+        this.selector = selector;
     }
 
     @Override
@@ -40,6 +42,6 @@ public class MQQueueBrowser implements QueueBrowser {
     }
 
     @Override public Queue getQueue() throws JMSException { return (Queue) source; }
-    @Override public String getMessageSelector() throws JMSException { return qpid.getMessageSelector(); }
+    @Override public String getMessageSelector() throws JMSException { return qpid.getMessageSelector() == null ? null : selector; }
     @Override public void close() throws JMSException { Failures.run(Failures.Action.OTHER, qpid::close); }
 }

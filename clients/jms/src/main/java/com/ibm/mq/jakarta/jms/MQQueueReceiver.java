@@ -7,7 +7,7 @@ import org.apache.qpid.jms.JmsMessageConsumer;
 
 /** The consumer of a queue. */
 public class MQQueueReceiver extends MQMessageConsumer implements QueueReceiver {
-    MQQueueReceiver(MQSession session, JmsMessageConsumer qpid, MQDestination source) { super(session, qpid, source); }
+    MQQueueReceiver(MQSession session, JmsMessageConsumer qpid, MQDestination source, String selector) { super(session, qpid, source, selector); }
 
     @Override public Queue getQueue() throws JMSException { return (Queue) source; }
 }

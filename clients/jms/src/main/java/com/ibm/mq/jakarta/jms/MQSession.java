@@ -27,6 +27,7 @@ import org.apache.qpid.jms.JmsSession;
 import org.apache.qpid.jms.policy.JmsDefaultPrefetchPolicy;
 import postroad.jakarta.jms.BrokerConnection;
 import postroad.jakarta.jms.Failures;
+import postroad.jakarta.jms.Ids;
 import postroad.jakarta.jms.Sender;
 
 /** A session whose destinations, messages and exceptions are those of this library. */
@@ -60,9 +61,9 @@ public class MQSession implements Session {
     @Override
     public MessageConsumer createConsumer(Destination source, String selector, boolean noLocal) throws JMSException {
         if (source instanceof Queue) {
-            return consumer(source, selector, false, () -> qpid.createConsumer(MQDestination.toQpid(source), selector));
+            return consumer(source, selector, false, () -> qpid.createConsumer(MQDestination.toQpid(source), Ids.inSelector(selector)));
         }
-        return consumer(source, selector, true, () -> qpid.createSubscriber(address((Topic) source), selector, noLocal));
+        return consumer(source, selector, true, () -> qpid.createSubscriber(address((Topic) source), Ids.inSelector(selector), noLocal));
     }
 
     @Override public TopicSubscriber createDurableSubscriber(Topic topic, String name) throws JMSException { return createDurableSubscriber(topic, name, null, false); }
@@ -70,7 +71,7 @@ public class MQSession implements Session {
 
     @Override
     public TopicSubscriber createDurableSubscriber(Topic topic, String name, String selector, boolean noLocal) throws JMSException {
-        return (TopicSubscriber) consumer(topic, selector, true, () -> qpid.createDurableSubscriber(address(topic), name, selector, noLocal));
+        return (TopicSubscriber) consumer(topic, selector, true, () -> qpid.createDurableSubscriber(address(topic), name, Ids.inSelector(selector), noLocal));
     }
 
     @Override
@@ -82,14 +83,14 @@ public class MQSession implements Session {
 
     @Override
     public MessageConsumer createSharedConsumer(Topic topic, String name, String selector) throws JMSException {
-        return consumer(topic, selector, false, () -> qpid.createSharedConsumer(address(topic), name, selector));
+        return consumer(topic, selector, false, () -> qpid.createSharedConsumer(address(topic), name, Ids.inSelector(selector)));
     }
 
     @Override public MessageConsumer createSharedDurableConsumer(Topic topic, String name) throws JMSException { return createSharedDurableConsumer(topic, name, null); }
 
     @Override
     public MessageConsumer createSharedDurableConsumer(Topic topic, String name, String selector) throws JMSException {
-        return consumer(topic, selector, false, () -> qpid.createSharedDurableConsumer(address(topic), name, selector));
+        return consumer(topic, selector, false, () -> qpid.createSharedDurableConsumer(address(topic), name, Ids.inSelector(selector)));
     }
 
     /** Consumers that compete take one message at a time, as in IBM MQ, unless the destination or the process allows read-ahead. */
@@ -101,7 +102,7 @@ public class MQSession implements Session {
                 || (isExclusive || connection().allowsReadAhead()) && allowed != WMQConstants.WMQ_READ_AHEAD_ALLOWED_DISABLED;
         ((JmsDefaultPrefetchPolicy) qpid.getPrefetchPolicy()).setAll(readsAhead ? READ_AHEAD : 0);
         JmsMessageConsumer consumer = (JmsMessageConsumer) Failures.call(receiving(selector), create);
-        return own instanceof MQQueue ? new MQQueueReceiver(this, consumer, own) : new MQTopicSubscriber(this, consumer, own);
+        return own instanceof MQQueue ? new MQQueueReceiver(this, consumer, own, selector) : new MQTopicSubscriber(this, consumer, own, selector);
     }
 
     @Override public QueueBrowser createBrowser(Queue queue) throws JMSException { return createBrowser(queue, null); }
@@ -109,8 +110,8 @@ public class MQSession implements Session {
     @Override
     public QueueBrowser createBrowser(Queue queue, String selector) throws JMSException {
         MQDestination own = required(queue);
-        QueueBrowser browser = Failures.call(receiving(selector), () -> qpid.createBrowser((Queue) MQDestination.toQpid(own), selector));
-        return new MQQueueBrowser(this, browser, own);
+        QueueBrowser browser = Failures.call(receiving(selector), () -> qpid.createBrowser((Queue) MQDestination.toQpid(own), Ids.inSelector(selector)));
+        return new MQQueueBrowser(this, browser, own, selector);
     }
 
     /** Makes the next consumer of Qpid JMS, which a browser creates for each enumeration, read ahead. */
