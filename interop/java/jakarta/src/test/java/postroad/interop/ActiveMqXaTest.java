@@ -157,6 +157,27 @@ class ActiveMqXaTest extends ActiveMqBase {
         Spec.proves("OW-17");
     }
 
+    @Test
+    void aBranchReservesItsRequiredCopyAndStoresItOnceAtItsCommitAfterACrash() throws Exception {
+        var in = queue();
+        var out = queue();
+        var audit = queue();
+        broker.command("queue", "create", audit.getQueueName(), "--capacity", "1");
+        broker.command("queue", "create", out.getQueueName(), "--copy-to", audit.getQueueName(), "--copy-required");
+        send(session(""), in, "a");
+        XASession session = xa();
+        MessageConsumer consumer = session.createConsumer(in);
+        session.getXAResource().rollback(move(session, consumer, out));
+        Xid xid = move(session, consumer, out);
+        assertThrows(JMSException.class, () -> send(session("jms.alwaysSyncSend=true"), out, "its copy has no room"));
+        broker.crash();
+        abandonConnections();
+        assertEquals(List.of(List.of(), List.of()), List.of(rest(out), rest(audit)));
+        xa().getXAResource().commit(xid, false);
+        assertEquals(List.of(List.of(), List.of("a"), List.of("a")), List.of(rest(in), rest(out), rest(audit)));
+        Spec.proves("QU-24");
+    }
+
     /** A resource that votes yes, and kills the broker meanwhile. */
     private static XAResource killer() {
         return (XAResource) Proxy.newProxyInstance(Broker.class.getClassLoader(), new Class<?>[] {XAResource.class},
