@@ -165,8 +165,14 @@ def test_an_upgraded_broker_is_not_managed_over_amqp(make_broker, connect):
     proves("AM-21")
 
 
-@pytest.mark.parametrize(("weights", "affinity", "reached"), [((50, 50), "none", 2), ((50, 50), "preferred", 1), ((99, 0), "none", 1)])
-def test_a_channel_table_spreads_connections_by_its_weights(make_broker, monkeypatch, tmp_path, weights, affinity, reached):
+@pytest.mark.parametrize(("order", "weights", "affinity", "reached"), [
+    ("weighted", (50, 50), "none", [{b"QM1", b"QM2"}]),
+    ("weighted", (50, 50), "preferred", [{b"QM1"}, {b"QM2"}]),
+    ("weighted", (99, 0), "none", [{b"QM2"}]),
+    ("", (1, 99), "none", [{b"QM1"}]),
+])
+def test_a_channel_table_spreads_connections_by_its_weights(make_broker, monkeypatch, tmp_path, order, weights, affinity, reached):
+    monkeypatch.setenv("POSTROAD_MQI_CHANNEL_ORDER", order)
     brokers = [make_broker(name=name) for name in ("QM1", "QM2")]
     channels = [{
         "name": broker.name,
@@ -181,6 +187,5 @@ def test_a_channel_table_spreads_connections_by_its_weights(make_broker, monkeyp
         manager = ibmmq.QueueManager("*ANY")
         names.add(manager.inquire(C.MQCA_Q_MGR_NAME).strip())
         manager.disconnect()
-    assert len(names) == reached
-    assert 0 not in weights or names == {b"QM2"}
+    assert names in reached
     proves("MQI-2")

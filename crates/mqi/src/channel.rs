@@ -183,6 +183,13 @@ fn channels(request: &ConnectRequest) -> Result<Vec<Channel>> {
     let bytes =
         std::fs::read(path).map_err(|error| fail(mq::MQRC_CCDT_URL_ERROR, format!("{path}: {error}")))?;
     let channels = table(&bytes, &request.manager)?;
+    // Applications of release 0.6 may rely on all of them reaching the first channel's broker.
+    if variable("POSTROAD_MQI_CHANNEL_ORDER").as_deref() != Some("weighted") {
+        if channels.iter().any(|it| it.weight > 0) {
+            log::notice("'clientWeight' in the channel table has no effect: set POSTROAD_MQI_CHANNEL_ORDER=weighted");
+        }
+        return Ok(channels);
+    }
     let is_unbound = channels.iter().any(|it| it.weight > 0 && it.is_unbound);
     Ok(by_weight(channels, if is_unbound { random_seed() } else { *PROCESS_SEED }))
 }
