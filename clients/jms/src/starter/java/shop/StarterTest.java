@@ -26,6 +26,7 @@ import org.springframework.boot.SpringApplication;
 import org.springframework.context.ConfigurableApplicationContext;
 import org.springframework.jms.JmsException;
 import org.springframework.jms.config.JmsListenerEndpointRegistry;
+import org.springframework.jms.connection.CachingConnectionFactory;
 import org.springframework.jms.core.JmsTemplate;
 import postroad.fixture.Broker;
 
@@ -129,15 +130,26 @@ class StarterTest {
             }
             fault.get();
             assertTrue(committed.size() > ORDERS, committed.size() + " commits");
-            while (!committed.isEmpty()) {
-                Object reply = template.receiveAndConvert("SHIPPED");
-                assertNotNull(reply, "lost: " + committed);
-                assertTrue(committed.remove(reply) || unknown.remove(reply), "duplicated, or rolled back: " + reply);
+            // Spring Boot 2 closes the shared connection after each failure of a listener, also seconds after the fault.
+            var own = new CachingConnectionFactory(application.getBean(CachingConnectionFactory.class).getTargetConnectionFactory());
+            try {
+                assertShippedOnce(new JmsTemplate(own), committed, unknown);
+            } finally {
+                own.destroy();
             }
-            template.setReceiveTimeout(JmsTemplate.RECEIVE_TIMEOUT_NO_WAIT);
-            for (Object reply = template.receiveAndConvert("SHIPPED"); reply != null; reply = template.receiveAndConvert("SHIPPED")) {
-                assertTrue(unknown.remove(reply), "duplicated, or rolled back: " + reply);
-            }
+        }
+    }
+
+    private static void assertShippedOnce(JmsTemplate template, Set<String> committed, Set<String> unknown) {
+        template.setReceiveTimeout(PATIENCE);
+        while (!committed.isEmpty()) {
+            Object reply = template.receiveAndConvert("SHIPPED");
+            assertNotNull(reply, "lost: " + committed);
+            assertTrue(committed.remove(reply) || unknown.remove(reply), "duplicated, or rolled back: " + reply);
+        }
+        template.setReceiveTimeout(JmsTemplate.RECEIVE_TIMEOUT_NO_WAIT);
+        for (Object reply = template.receiveAndConvert("SHIPPED"); reply != null; reply = template.receiveAndConvert("SHIPPED")) {
+            assertTrue(unknown.remove(reply), "duplicated, or rolled back: " + reply);
         }
     }
 
