@@ -7,7 +7,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from harness import Cluster, Refused, eventually, proves
+from harness import Cluster, Refused, eventually, imports, proves
+from harness.imports import add_root, remove_logins, switch_activemq
 from harness.mqtt import Device
 from harness.ports import free_ports
 from harness.rest import Rest
@@ -23,13 +24,18 @@ def imported(broker, kind, text):
     broker.config.write_text(config + '\n[storage]\nsegment_size = "8MiB"\n')
     (broker.folder / "secrets").mkdir()
     (broker.folder / "secrets" / "postroad").write_text("made-up")
+    if imports.SWITCHED and kind == "mqsc":
+        remove_logins(broker)
     return broker
 
 
 def activemq(make_broker, body, attributes="", connector=""):
     broker = make_broker(start=False)
     connectors = f'<transportConnectors>{connector}<transportConnector uri="amqp://127.0.0.1:{broker.amqp_port}"/></transportConnectors>'
-    return imported(broker, "activemq", f"<broker {attributes}>{body}{connectors}</broker>").start()
+    imported(broker, "activemq", switch_activemq(broker, f"<broker {attributes}>{body}{connectors}</broker>"))
+    if broker.credentials:
+        add_root(broker)
+    return broker.start()
 
 
 def policies(entries):
@@ -131,8 +137,8 @@ def test_a_composite_queue_fills_its_destinations_and_keeps_its_rights(make_brok
         assert shop.receiver(queue, capability="queue").accept(len(bodies)) == bodies
 
 
-def serves_websocket_only(port):
-    device = Device(port, "browser", transport="websockets")
+def serves_websocket_only(port, **credentials):
+    device = Device(port, "browser", transport="websockets", **credentials)
     device.paho.ws_set_options(path="/")
     device.connect()
     return [Rest(port).raw("GET", path).status for path in ("/api/v1/queues", "/metrics", "/")] == [404] * 3
@@ -140,8 +146,8 @@ def serves_websocket_only(port):
 
 def test_a_connector_for_websocket_serves_nothing_else(make_broker):
     (port,) = free_ports(1)
-    activemq(make_broker, "", connector=f'<transportConnector uri="ws://127.0.0.1:{port}"/>')
-    assert serves_websocket_only(port)
+    broker = activemq(make_broker, "", connector=f'<transportConnector uri="ws://127.0.0.1:{port}"/>')
+    assert serves_websocket_only(port, **broker.credentials)
     proves("LIM-4")
 
 

@@ -2,7 +2,6 @@
 
 import contextlib
 import ssl
-import tomllib
 
 import pytest
 import websocket
@@ -11,6 +10,7 @@ from proton import SSLDomain
 from harness import Cluster, Refused, await_idle, eventually
 from harness.advice import advice_in, all_advice
 from harness.directory import GROUPS, PEOPLE, Directory, password_of
+from harness.imports import JO, PASSWORD, add_root, admit_peers, has_logins, switch_activemq
 from harness.launcher import ROOT
 from harness.mqtt import Device
 from harness.stomp import Program
@@ -28,7 +28,6 @@ TESTS = {
     "Disable it on the": "neighbours/test_links.py::test_a_virtual_topic_with_a_subscriber_at_activemq_fills_its_queue_there_once",
 }
 LOGINS = f"<simpleAuthenticationPlugin>{USERS}</simpleAuthenticationPlugin>"
-JO = {"user": "jo", "password": "secret"}
 
 
 def follows(*advice):
@@ -49,8 +48,8 @@ class Site:
     def read(self, inside="", *flags, attributes="", beans="", uri="amqp://127.0.0.1:PORT", options="", exit_code=0):
         broker = self.broker
         connector = f'<transportConnector uri="{uri.replace("PORT", str(broker.amqp_port))}" {options}/>'
-        self.write("activemq.xml", f"""<beans>{beans}<broker brokerName="{broker.name}" {attributes}>{inside}
-            <transportConnectors>{connector}</transportConnectors></broker></beans>""")
+        self.write("activemq.xml", switch_activemq(broker, f"""<beans>{beans}<broker brokerName="{broker.name}" {attributes}>{inside}
+            <transportConnectors>{connector}</transportConnectors></broker></beans>"""))
         done = broker.cli("import", "activemq", broker.folder / "activemq.xml", *flags)
         assert done.returncode == exit_code, done.stderr
         self.printed += [done.stdout, done.stderr]
@@ -85,9 +84,11 @@ class Site:
         assert done.returncode == 0, done.stderr
 
     def start(self):
-        if "user" in tomllib.loads(self.broker.config.read_text()):
-            self.add("[[user]]", 'name = "root"', 'password = "r"')
-            self.broker.api.login = ("root", "r")
+        if self.broker.credentials:
+            self.write("secrets/jo", JO["password"])
+            admit_peers(self.broker)
+        if has_logins(self.broker):
+            add_root(self.broker)
         return self.broker.start()
 
 
@@ -151,7 +152,7 @@ def test_monitoring_and_reload(site):
     assert broker.depth("q", "queues") == 0
     broker.connect().sender("q").send("x")
     bean = "org.apache.activemq:type=Broker,brokerName=A,destinationType=Queue,destinationName=q"
-    eventually(lambda: (backlog(broker), Tools(broker.http_port).read(bean, "QueueSize")), ({"q": 1}, 1))
+    eventually(lambda: (backlog(broker), Tools(broker.http_port, broker.api.login).read(bean, "QueueSize")), ({"q": 1}, 1))
     eventually(lambda: sum(value for name, value in broker.metrics().items() if name.startswith("postroad_store_depth")), 1)
 
 
@@ -191,7 +192,14 @@ def test_limits(site):
 @follows("create a cluster with")
 def test_shared_storage(site):
     store = "<persistenceAdapter><jdbcPersistenceAdapter/></persistenceAdapter>"
-    cluster = Cluster(lambda words: site(arguments=words).read(store).start())
+
+    def member(words):
+        here = site().read(store)
+        login = f"//root:{PASSWORD}@" if here.broker.credentials else "//"
+        here.broker.arguments += [word.replace("//", login) for word in words]
+        return here.start()
+
+    cluster = Cluster(member)
     cluster.leader().connect().sender("q").send("x", durable=True)
     cluster.kill_leader()
     assert cluster.leader().connect().receiver("q").accept(1) == ["x"]
@@ -212,9 +220,9 @@ def test_a_connector_for_all_protocols(site):
     here = site().read(uri="auto://127.0.0.1:PORT")
     for protocol, port in (("mqtt", here.broker.mqtt_port), ("stomp", here.broker.stomp_port)):
         here.add("[[listener]]", f'protocol = "{protocol}"', f'address = "127.0.0.1:{port}"', 'dialect = "activemq"')
-    program = Program(here.start())
+    program = Program(here.start(), **here.broker.credentials)
     program.subscribe("/topic/a.b")
-    device = Device(here.broker.mqtt_port)
+    device = Device(here.broker.mqtt_port, **here.broker.credentials)
     device.connect()
     device.publish("a/b", "x")
     assert program.take(1) == ["x"]

@@ -1,11 +1,9 @@
 """Networks of ActiveMQ and IBM MQ: their configurations are imported and started, and messages take the ways that these promise."""
 
-import re
-
 import pytest
 
 from harness import eventually, proves
-from harness.imports import JO, PASSWORD, admit_peers, import_into, with_logins
+from harness.imports import JO, PASSWORD, admit_peers, import_into, remove_logins, with_logins
 
 
 @pytest.fixture
@@ -20,9 +18,7 @@ def moved(make_broker, logins):
             admit_peers(broker)
             broker.credentials = JO if is_activemq else {"user": "root", "password": PASSWORD}
         else:
-            tables = [it for it in broker.config.read_text().split("\n\n") if not re.search(r"^\[(\[user\]|security)\]", it, re.M)]
-            broker.config.write_text(re.sub(r"auth = .*\n?", "", "\n\n".join(tables)))
-            broker.api.login = None
+            remove_logins(broker)
         return broker.start()
 
     return move

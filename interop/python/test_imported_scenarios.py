@@ -8,7 +8,7 @@ from test_queued_publications import rfh1
 
 
 @pytest.fixture
-def site(make_broker):
+def imported_site(make_broker):
     """Imports and starts brokers. Each source is a function of the brokers' ports, with further flags of the import."""
     def start(product, **sources):
         brokers = {name: make_broker(name=name, start=False) for name in sources}
@@ -23,7 +23,7 @@ def site(make_broker):
     return start
 
 
-def realm(site, channels, queues=()):
+def realm(imported_site, channels, queues=()):
     """A broker for a realm with these channels, each given as its attributes and its other elements."""
     def entry(kind, attributes, body=""):
         return f'<{kind}Entry><ChannelAttributesEntry {attributes} type="PERSISTENT_TYPE"/>{body}</{kind}Entry>'
@@ -31,7 +31,7 @@ def realm(site, channels, queues=()):
     stores = "".join(entry("Channel", *channel) for channel in channels)
     queue_set = "".join(entry("Queue", f'name="/{name}"') for name in queues)
     text = f'<NirvanaRealm name="um"><ChannelSet>{stores}</ChannelSet><QueueSet>{queue_set}</QueueSet></NirvanaRealm>'
-    return site("um", um=[lambda _: text])["um"]
+    return imported_site("um", um=[lambda _: text])["um"]
 
 
 def joins(source, *joined):
@@ -39,10 +39,10 @@ def joins(source, *joined):
     return f'name="/{source}"', f"<ChannelJoinSet>{entries}</ChannelJoinSet>"
 
 
-def test_channel_joins_keep_their_hop_counts_filters_and_archives(site):
+def test_channel_joins_keep_their_hop_counts_filters_and_archives(imported_site):
     chain = [joins(f"c{at}", (f"c{at + 1}", 'hopcount="5"' if at == 0 else "")) for at in range(9)]
     filtered = joins("a", ("eu", "filter=\"region = 'EU'\""), ("us", "filter=\"region = 'US'\""), ("all", 'archival="true"'))
-    broker = realm(site, [*chain, ('name="/c9"',), filtered, joins("eu", ("a", ""))], ["us", "all"])
+    broker = realm(imported_site, [*chain, ('name="/c9"',), filtered, joins("eu", ("a", ""))], ["us", "all"])
     client = connect(broker)
     client.sender("c0").send("hops")
     assert broker.stored(*(f"c{at}" for at in range(10))) == [1] * 7 + [0] * 3
@@ -52,10 +52,10 @@ def test_channel_joins_keep_their_hop_counts_filters_and_archives(site):
     assert {message.body for message in client.receiver("all").drain()} == {"EU", "US", "ASIA"}
 
 
-def test_named_objects_of_each_kind_keep_their_positions(site):
+def test_named_objects_of_each_kind_keep_their_positions(imported_site):
     kinds = {"one": 'shared="false"', "many": 'shared="true"', "serial": 'shared="false" serial="true"'}
     durables = "".join(f'<durableEntry name="{name}" persistent="true" {kind}/>' for name, kind in kinds.items())
-    broker = realm(site, [('name="/orders" jmsEngine="true"', f"<DurableSet>{durables}</DurableSet>")])
+    broker = realm(imported_site, [('name="/orders" jmsEngine="true"', f"<DurableSet>{durables}</DurableSet>")])
     client = connect(broker)
     shared = [client.receiver("orders::many", credit=10) for _ in range(2)]
     client.round_trip()
@@ -80,9 +80,9 @@ DEFINE CHANNEL({other}.{own}) CHLTYPE(RCVR)
 """ for other in others)
 
 
-def test_distributed_queuing_crosses_a_hub_and_reports_what_it_cannot_deliver(site):
+def test_distributed_queuing_crosses_a_hub_and_reports_what_it_cannot_deliver(imported_site):
     requester = "ALTER QMGR DEFXMITQ(B)\nDEFINE QREMOTE(ASK) RNAME(PAY) RQMNAME(C) XMITQ(B)\nDEFINE QLOCAL(R)"
-    brokers = site(
+    brokers = imported_site(
         "mqsc",
         A=[lambda ports: channels("A", ports, "B") + requester],
         B=[lambda ports: channels("B", ports, "A", "C") + "DEFINE QREMOTE(PAY) RNAME(R) RQMNAME(A)"],
@@ -100,7 +100,7 @@ def test_distributed_queuing_crosses_a_hub_and_reports_what_it_cannot_deliver(si
     proves("IMP-2")
 
 
-def test_a_mesh_of_activemq_takes_the_shortest_route(site, logins):
+def test_a_mesh_of_activemq_takes_the_shortest_route(imported_site, logins):
     def source(name):
         def connectors(ports):
             called = [link[1] for link in ("AB", "BC", "CD", "DE", "BE", "EF", "AF") if link[0] == name]
@@ -112,7 +112,7 @@ def test_a_mesh_of_activemq_takes_the_shortest_route(site, logins):
             return with_logins(xml) if logins else xml
         return [connectors]
 
-    brokers = site("activemq", **{name: source(name) for name in "ABCDEF"})
+    brokers = imported_site("activemq", **{name: source(name) for name in "ABCDEF"})
     receiver = connect(brokers["E"]).receiver("Q", credit=100)
     sender = connect(brokers["B"]).sender("Q")
 
@@ -133,7 +133,7 @@ def test_a_mesh_of_activemq_takes_the_shortest_route(site, logins):
     eventually(forwarded, {"BE": 50})
 
 
-def test_a_stream_has_its_own_topic_string_at_each_member_of_a_hierarchy(site):
+def test_a_stream_has_its_own_topic_string_at_each_member_of_a_hierarchy(imported_site):
     def stream(topic):
         return f"""
 DEFINE QLOCAL('Sport')
@@ -142,7 +142,7 @@ ALTER NAMELIST(SYSTEM.QPUBSUB.QUEUE.NAMELIST) NAMES('Sport', SYSTEM.BROKER.DEFAU
 DEFINE QLOCAL(RESULTS)
 """
 
-    brokers = site(
+    brokers = imported_site(
         "mqsc",
         A=[lambda ports: channels("A", ports, "B") + stream("xyz"), "--child", "B"],
         B=[lambda ports: channels("B", ports, "A") + stream("games") + "ALTER QMGR PARENT(A)"],

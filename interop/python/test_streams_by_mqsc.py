@@ -34,7 +34,7 @@ def test_the_model_queue_for_streams_creates_none(make_broker):
     broker = make_broker(start=False)
     import_into(broker, "mqsc", "DEFINE QMODEL(SYSTEM.BROKER.MODEL.STREAM) DEFTYPE(PERMDYN)\n")
     with pytest.raises(Refused, match="QUEUE_NOT_FOUND"):
-        broker.start().connect().sender("queue:///Sport")
+        connect(broker.start()).sender("queue:///Sport")
     assert [it["name"] for it in broker.api.must("GET", "streams")["items"]] == ["SYSTEM.BROKER.DEFAULT.STREAM"]
     proves("STR-6")
 

@@ -2,8 +2,20 @@
 
 import re
 
+import pytest
+
 PASSWORD = "secret"
 JO = {"user": "jo", "password": PASSWORD}
+# Whether imports without authentication get it, and those with authentication lose it. See the fixture `switched_logins`.
+SWITCHED = False
+
+
+@pytest.fixture(scope="module", autouse=True)
+def switched_logins():
+    """A file that imports this fixture runs its tests of imports in the other mode."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setitem(globals(), "SWITCHED", True)
+        yield
 
 
 def import_into(broker, product, source, *flags):
@@ -20,16 +32,41 @@ def import_into(broker, product, source, *flags):
         tables.append(f'[[listener]]\nprotocol = "{protocol}"\naddress = "127.0.0.1:{port}"')
     tables.append('[storage]\nsegment_size = "8MiB"')
     text = "\n\n".join(tables) + "\n"
-    if re.search(r'^\[\[user\]\]|^mode = "secure"', text, re.M):
-        text += f'\n[[user]]\nname = "root"\npassword = "{PASSWORD}"\n'
-        broker.api.login = ("root", PASSWORD)
     for name in re.findall(r'password_file = "([^"]+)"', text):
         file = broker.folder / name
         file.parent.mkdir(exist_ok=True)
         file.write_text(PASSWORD)
         file.chmod(0o600)
     broker.config.write_text(text)
+    if has_logins(broker) != SWITCHED:
+        add_root(broker)
+    elif SWITCHED:
+        remove_logins(broker)
     return done.stderr
+
+
+def has_logins(broker):
+    return bool(re.search(r'^\[\[user\]\]|^mode = "secure"', broker.config.read_text(), re.M))
+
+
+def add_root(broker):
+    """Add the administrator that the test uses for REST."""
+    with open(broker.config, "a") as config:
+        config.write(f'\n[[user]]\nname = "root"\npassword = "{PASSWORD}"\n')
+    broker.api.login = ("root", PASSWORD)
+
+
+def remove_logins(broker):
+    """Remove the users, and the credentials of links."""
+    tables = [it for it in broker.config.read_text().split("\n\n") if not re.search(r"^\[(\[user\]|security)\]", it, re.M)]
+    broker.config.write_text(re.sub(r"auth = .*\n?", "", "\n\n".join(tables)))
+    broker.api.login = None
+
+
+def switch_activemq(broker, xml):
+    """An activemq.xml without authentication, in the mode of this run. The broker's clients get the credentials for it."""
+    broker.credentials = JO if SWITCHED else {}
+    return with_logins(xml) if SWITCHED else xml
 
 
 def with_logins(xml):
@@ -50,6 +87,8 @@ def admit_peers(broker):
 
 def add_users(broker, *names):
     """Add users without groups to the configuration. Unlike those of REST, their logins need no slow password hash."""
+    if SWITCHED and not has_logins(broker):
+        return
     with open(broker.config, "a") as config:
         config.writelines(f'\n[[user]]\nname = "{name}"\npassword = "{PASSWORD}"\ngroups = []\n' for name in names)
 
