@@ -186,7 +186,9 @@ fn channels(request: &ConnectRequest) -> Result<Vec<Channel>> {
     // Applications of release 0.6 may rely on all of them reaching the first channel's broker.
     if variable("POSTROAD_MQI_CHANNEL_ORDER").as_deref() != Some("weighted") {
         if channels.iter().any(|it| it.weight > 0) {
-            log::notice("'clientWeight' in the channel table has no effect: set POSTROAD_MQI_CHANNEL_ORDER=weighted");
+            log::notice(
+                "'clientWeight' in the channel table has no effect: set POSTROAD_MQI_CHANNEL_ORDER=weighted",
+            );
         }
         return Ok(channels);
     }
