@@ -146,6 +146,7 @@ fn add_long(stages: &mut Stages) {
         ("rolling restarts", "long_rolling_restarts.py"),
         ("leader changes", "long_leader_changes.py"),
         ("publication order", "long_publication_order.py"),
+        ("import logins", "long_import_logins.py"),
         ("large state", "long_large_state.py"),
         ("device memory", "test_devices.py::test_a_silent_device_takes_little_memory"),
     ] {
