@@ -66,6 +66,8 @@ pub enum Key {
     Watch(Name),
     /// Publications are kept for durable subscriptions at the broker of that name, also while it is away.
     Awaited(Name),
+    /// The broker has defined a link of this name, which may be down.
+    Defined(Name),
     /// An entry of a newer release. It is stored and passed on.
     Unknown {
         /// Its kind on the wire.
@@ -96,6 +98,7 @@ impl Key {
             | Self::Offered(name)
             | Self::Watch(name)
             | Self::Awaited(name)
+            | Self::Defined(name)
             | Self::Unknown { name, .. } => name,
             Self::Capabilities | Self::Retains | Self::Role => &NONE,
         }
@@ -147,7 +150,7 @@ pub enum Value {
     Link(Arc<LinkState>),
     /// For the keys of queues, topics and channels, including patterns, virtual queues and temporary destinations.
     Wanted(Wanted),
-    /// For [`Key::Offered`], and for [`Key::Host`] with the default [`Advertisement`].
+    /// For [`Key::Offered`] and [`Key::Defined`], and for [`Key::Host`] with the default [`Advertisement`].
     Present,
     /// For any other [`Key::Host`].
     Host(Encoded<Advertisement>),

@@ -55,6 +55,7 @@
 //! times are milliseconds of any clock that never goes back.
 
 mod capabilities;
+mod defined_links;
 mod entries;
 mod entry;
 mod foreign;
@@ -78,6 +79,7 @@ mod ways;
 mod wire;
 
 pub use capabilities::{Capabilities, Feature};
+pub use defined_links::LastState;
 pub use entry::{
     Awaited, Key, LinkState, MAX_COPY_BYTES, MAX_QUEUE_SELECTOR_BYTES, MAX_SELECTOR_BYTES, MAX_SELECTORS,
     Name, Reach, Retains, Value, Wanted,

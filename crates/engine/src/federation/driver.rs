@@ -14,7 +14,7 @@ use crate::federation::routing::detour::Detours;
 use crate::federation::routing::gossip::send_table;
 use crate::federation::routing::unrouted::UnroutedMessages;
 use crate::federation::routing::{
-    demand, idle_consumers, interest, leaf, offline_rosters, redaction, replay, stranded, trace,
+    demand, idle_consumers, interest, known_links, leaf, offline_rosters, redaction, replay, stranded, trace,
 };
 use crate::scheduler::Task;
 use postroad_model::id::BrokerId;
@@ -94,6 +94,7 @@ pub(crate) fn talk(broker: &mut Broker) -> bool {
     leaf_summary::update(&mut broker.storage, has_moved || is_tick);
     let more_channels = interest::follow_interest(broker);
     if is_tick {
+        known_links::forget_deleted(&mut broker.storage);
         // A retirement that is under way has yet to pass its broker's name on.
         let withheld: Vec<BrokerId> = broker
             .storage

@@ -9,8 +9,8 @@ use crate::{definition, federation};
 use postroad_model::definition::Noun;
 use postroad_model::id::{BrokerId, EventId, ObjectKey};
 use postroad_record::{
-    ClockSteps, Delegation, Fact, FactKey, FileSettings, KnownInstance, Leftover, Place, RawFact, Record,
-    RedeliveryDelay, ResendBatch, StoredCompatibility, SubscriptionGeneration, UserIdentity,
+    ClockSteps, Delegation, Fact, FactKey, FileSettings, KnownInstance, KnownLink, Leftover, Place, RawFact,
+    Record, RedeliveryDelay, ResendBatch, StoredCompatibility, SubscriptionGeneration, UserIdentity,
 };
 use postroad_store::checkpoint::{Sink, TrackedMap};
 use std::collections::{BTreeMap, BTreeSet};
@@ -41,6 +41,7 @@ pub(crate) struct Facts {
     pub(crate) leftovers: BTreeMap<ObjectKey, Leftover>,
     pub(crate) missed: BTreeMap<(ObjectKey, String), Range<EventId>>,
     pub(crate) temporary_queues: TrackedMap<String, String>,
+    pub(crate) known_links: TrackedMap<(BrokerId, Arc<str>), KnownLink>,
     unknown: BTreeMap<FactKey, RawFact>,
 }
 
@@ -91,6 +92,12 @@ impl Storage {
             Fact::Delayed { place, event, delay: None } => _ = facts.delays.remove(&(place, event)),
             Fact::TemporaryQueue { name, user: Some(user) } => _ = facts.temporary_queues.insert(name, user),
             Fact::TemporaryQueue { name, user: None } => _ = facts.temporary_queues.remove(&name),
+            Fact::KnownLink { broker, name, link: Some(link) } => {
+                _ = facts.known_links.insert((broker, name.into()), *link);
+            }
+            Fact::KnownLink { broker, name, link: None } => {
+                _ = facts.known_links.remove(&(broker, name.into()))
+            }
             Fact::Unknown(raw) => {
                 if let Some(removal) = raw.removal() {
                     self.apply_fact(removal);
@@ -122,6 +129,10 @@ impl Facts {
         sink.each(&self.temporary_queues, |name, user, visit| {
             visit(Fact::TemporaryQueue { name: name.clone(), user: Some(user.clone()) }.into());
         });
+        sink.each(&self.known_links, |(broker, name), link, visit| {
+            let link = Some(Box::new(link.clone()));
+            visit(Fact::KnownLink { broker: *broker, name: name.to_string(), link }.into());
+        });
     }
 
     fn visit_few(&self, visit: &mut dyn FnMut(Fact)) {
@@ -146,6 +157,7 @@ impl Facts {
             leftovers,
             missed,
             temporary_queues: _,
+            known_links: _,
             unknown,
         } = self;
         let single = [
@@ -237,6 +249,7 @@ fn survives_salvage(state: &State, fact: &Fact, lost_state: bool) -> bool {
         | Fact::Instances { .. }
         | Fact::Delayed { .. }
         | Fact::TemporaryQueue { .. }
+        | Fact::KnownLink { .. }
         | Fact::Unknown(_) => true,
     }
 }

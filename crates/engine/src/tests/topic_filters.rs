@@ -6,7 +6,7 @@ use super::network::Network;
 use postroad_model::definition::{DestinationPattern, LinkSettings};
 use postroad_testkit::proves;
 
-fn excluding(topics: &str) -> LinkSettings {
+pub(super) fn excluding(topics: &str) -> LinkSettings {
     LinkSettings { exclude: vec![DestinationPattern::topic(topics)], ..LinkSettings::default() }
 }
 

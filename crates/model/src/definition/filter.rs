@@ -249,7 +249,7 @@ impl LinkLimits {
 }
 
 /// A pattern, and whether the destinations pass that it matches.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Rule {
     /// The destinations.
     pub pattern: DestinationPattern,
@@ -258,7 +258,7 @@ pub struct Rule {
 }
 
 /// Rules of which the first one that matches decides. A destination that none matches passes.
-#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Rules(pub Vec<Rule>);
 
 impl Rules {
@@ -302,7 +302,7 @@ impl From<&LinkLimits> for Rules {
 }
 
 /// The demand that one end of a link lets through. Other brokers know it too: demand behind a border that stops it is no demand.
-#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Border {
     /// The destinations from which the neighbour has the right to receive.
     pub receive: Rules,

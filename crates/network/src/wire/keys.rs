@@ -8,6 +8,7 @@ mod reserved {
     pub(super) const SESSION: &str = "$client/";
     pub(super) const HOST: &str = "$host/";
     pub(super) const CAPABILITIES: &str = "$keeps";
+    pub(super) const DEFINED: &str = "$link/";
     pub(super) const OWNER: &str = "$owner/";
     pub(super) const RETAINS: &str = "$retains";
     pub(super) const SUBSCRIPTION: &str = "$subscription/";
@@ -40,6 +41,7 @@ impl Key {
             Self::VirtualQueue(_) => (4, reserved::VIRTUAL_QUEUE),
             Self::QueuePattern(_) => (4, reserved::QUEUE_PATTERN),
             Self::Offered(_) => (4, reserved::OFFERED),
+            Self::Defined(_) => (4, reserved::DEFINED),
             Self::Role => (4, reserved::ROLE),
             Self::Watch(_) => (4, reserved::WATCH),
             Self::Unknown { kind, .. } => (*kind, ""),
@@ -81,6 +83,7 @@ impl Key {
                 .or_else(|| behind(reserved::QUEUE_PATTERN, Self::QueuePattern))
                 .or_else(|| behind(reserved::OFFERED, Self::Offered))
                 .or_else(|| behind(reserved::WATCH, Self::Watch))
+                .or_else(|| behind(reserved::DEFINED, Self::Defined))
                 .unwrap_or_else(unknown),
             _ => unknown(),
         }

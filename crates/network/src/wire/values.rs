@@ -84,9 +84,11 @@ impl Value {
             | Key::VirtualQueue(_)
             | Key::TemporaryQueue(_)
             | Key::TemporaryTopic(_) => Self::Wanted(fields),
-            Key::Host(_) | Key::Offered(_) if fields == *EMPTY => Self::Present,
+            Key::Host(_) | Key::Offered(_) | Key::Defined(_) if fields == *EMPTY => Self::Present,
             Key::Host(_) => or_unknown(Self::Host, json(&fields), fields),
-            Key::Offered(_) | Key::Unknown { .. } => Self::Unknown(Encoded::new((), fields)),
+            Key::Offered(_) | Key::Defined(_) | Key::Unknown { .. } => {
+                Self::Unknown(Encoded::new((), fields))
+            }
             Key::Awaited(_) => {
                 Self::Awaited(Encoded::new(Awaited { old_routes: fields.selectors().into() }, fields))
             }

@@ -71,6 +71,14 @@ impl RawFact {
                 let (hub, filter) = both.split_once(' ').ok_or(Unreadable)?;
                 Fact::HubFilter { hub: broker_id(hub)?, filter: filter.to_owned(), holds }
             }
+            ("~link", both) => {
+                let (broker, name) = both.split_once(' ').ok_or(Unreadable)?;
+                Fact::KnownLink {
+                    broker: broker_id(broker)?,
+                    name: name.to_owned(),
+                    link: self.parse(from_json)?,
+                }
+            }
             ("~leaf", "delegation") => Fact::Delegation(self.parse(from_json)?),
             ("~resolved-home", _) => Fact::HomeResolved { subscription: name, holds },
             ("~delayed", name) => {
@@ -189,6 +197,9 @@ impl From<Fact> for RawFact {
                 Self::new("~missed", format!("{} {filter}", object.0), range.as_ref().map(to_json))
             }
             Fact::TemporaryQueue { name, user } => Self::new("~temporary", name, user.as_ref().map(to_json)),
+            Fact::KnownLink { broker, name, link } => {
+                Self::new("~link", format!("{broker} {name}"), link.as_ref().map(to_json))
+            }
             Fact::Unknown(raw) => raw,
         }
     }

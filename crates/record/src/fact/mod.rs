@@ -10,7 +10,7 @@ pub use encoding::{FactKey, RawFact};
 
 use crate::Place;
 use postroad_model::compatibility::Compatibility;
-use postroad_model::definition::Noun;
+use postroad_model::definition::{Border, LinkLimits, Noun};
 use postroad_model::fields::Members;
 use postroad_model::id::{BrokerId, EventId, ObjectKey, Origin, WallMs};
 use postroad_model::settings::{Advertisement, BalanceSettings, MqiSettings};
@@ -149,6 +149,15 @@ pub enum Fact {
     },
     /// Whether an operator has suspended the broker, so that others avoid its advertised instances (RES-L17).
     Suspended(bool),
+    /// A link of any broker in the network, as it was when it was last up (HI-9).
+    KnownLink {
+        /// The broker that has defined it.
+        broker: BrokerId,
+        /// Its name there.
+        name: String,
+        /// Its state.
+        link: Option<Box<KnownLink>>,
+    },
     /// A fact whose kind or value this release can't read. It is kept unchanged.
     Unknown(RawFact),
 }
@@ -276,6 +285,23 @@ pub struct KnownInstance {
     pub broker: String,
     /// Its latest advertisement.
     pub advertisement: Advertisement,
+}
+
+/// One end of a link, with all that decides which topics cross it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KnownLink {
+    /// The broker at the other end.
+    pub to: BrokerId,
+    /// Whether messages cross from this end to the other.
+    pub sends: bool,
+    /// Its cost.
+    pub cost: u16,
+    /// Its filters and hop limits.
+    pub limits: LinkLimits,
+    /// The permissions that this end gives to the other one, and its inbound filters.
+    pub border: Border,
+    /// Whether the broker at this end is a leaf.
+    pub is_of_leaf: bool,
 }
 
 /// The MQI attributes of an alias, a remote queue or a topic object. Release 0.4 can't read them inside the definition.

@@ -27,7 +27,7 @@ macro_rules! names {
 names! {
     Configured, Compatibility, ClockSteps, FileUsers, Disowned, Resends, RefusedPeer, Replaced, Rebuilt, Backfilled,
     HubFilter, Delegation, HomeResolved, MqiAttributes, Advertised, Instances, Delayed, UserIdentity, Leftover, Missed,
-    TemporaryQueue, Suspended
+    TemporaryQueue, Suspended, KnownLink
 }
 
 fn queue(name: &str, json: &str) -> Fact {
@@ -121,6 +121,18 @@ fn samples() -> Vec<Fact> {
         Fact::Missed { object, filter: "news/#".into(), range: Some(1..4) },
         Fact::TemporaryQueue { name: "$tmp.c:1".into(), user: Some("app".into()) },
         Fact::Suspended(true),
+        Fact::KnownLink {
+            broker: hub,
+            name: "b".into(),
+            link: Some(Box::new(crate::KnownLink {
+                to: BrokerId([1; 16]),
+                sends: true,
+                cost: 1,
+                limits: Default::default(),
+                border: Default::default(),
+                is_of_leaf: false,
+            })),
+        },
     ]
 }
 

@@ -12,6 +12,7 @@ use crate::federation::publication::order::{floor, holds, resends};
 use crate::federation::publication::origin_flags::Mark;
 use crate::federation::publication::{channel_mode, custody, forward, order, rebuilt_broker};
 use crate::federation::routing::gossip::send_control;
+use crate::federation::routing::known_links;
 use crate::federation::routing::offline_rosters;
 use crate::federation::routing::offline_rosters::Word;
 use crate::message::transit::topic_of;
@@ -149,6 +150,8 @@ struct Progress {
     is_unbroken: bool,
     /// A broker that was set up anew wants no publication up to this one, as long as the rosters have this count of changes.
     unwanted: (EventId, u64),
+    /// The publications up to this one wait for links that are down, as long as the links have this version. Questions skip them.
+    unroutable: (EventId, u64),
 }
 
 /// The progress of each broker for which publications are kept.
@@ -296,6 +299,12 @@ fn next_for_topic(state: &mut State, broker: BrokerId, topic: &str) -> Option<St
         .then_some(neighbour)
 }
 
+/// Whether a topic may go to a broker, but only over links that are down.
+fn awaits_route(state: &mut State, broker: BrokerId, topic: &str) -> bool {
+    known_links::is_route_down(state, broker, topic)
+        && settings::goes_abroad(state, &state.federation.publications.local.inward(topic))
+}
+
 /// Whether and how a publication has arrived. Its topic is empty if it is not known.
 fn arrival_of(state: &State, asker: BrokerId, topic: &str, origin: Origin) -> Arrival {
     let is_repeated = Mark::Repeated.is_set_here(state, origin);
@@ -350,7 +359,7 @@ fn pass_question(storage: &mut Storage, mut question: Question) -> Option<Receip
     let (conn, next, neighbour) = next_towards(state, question.to, &question.path, None)?;
     for (at, topic) in question.topics.iter_mut().enumerate().filter(|(_, topic)| !topic.is_empty()) {
         let route = next_for_topic(state, question.to, topic);
-        if route.is_none() {
+        if route.is_none() && !awaits_route(state, question.to, topic) {
             question.barred.insert(at);
         }
         // The filters on the question's route don't decide about a topic that takes another one.
@@ -471,7 +480,15 @@ pub(crate) fn hear_receipt(here: &mut Broker, conn: ConnId, receipt: Receipt) {
         |missing: bool| ids.iter().zip(&is_missing).filter(move |(_, is)| **is == missing).map(|(id, _)| *id);
     let (mut settled, mut missing): (Vec<EventId>, Vec<EventId>) =
         (those(false).collect(), those(true).collect());
+    let (lacking, version) = (missing.len(), known_links::version(state));
+    missing.retain(|id| {
+        let topic = state.stores[queue].log.get(*id).and_then(|entry| topic_of(entry.event()).cloned());
+        !topic.is_some_and(|topic| awaits_route(state, receipt.to, &topic))
+    });
     let Some(progress) = state.federation.publications.receipts.all.get_mut(&broker) else { return };
+    if let Some(&last) = ids.last().filter(|_| lacking > 0 && missing.is_empty()) {
+        progress.unroutable = (last, version);
+    }
     progress.judge(&receipt, &settled, missing.first().copied(), state.now.mono);
     let later = missing.split_off(missing.partition_point(|id| *id <= progress.repeat_up_to));
     let overtaken = missing.partition_point(|id| Some(id) < settled.last());
@@ -595,12 +612,13 @@ fn question_for(
     let (ripe, most) =
         (progress.ripe.0.max(progress.repeat_up_to), if progress.is_slow { BATCH.0 } else { BATCH.1 });
     let mut unwanted = if to != broker && progress.unwanted.1 == changes { progress.unwanted.0 } else { 0 };
+    let unroutable = if progress.unroutable.1 == known_links::version(state) { progress.unroutable.0 } else { 0 };
     let (mut question, mut ids) = (Question { to, ..Question::default() }, Vec::new());
     let (mut topics, mut bytes) = (BTreeMap::<Arc<str>, usize>::new(), 0);
     let store = &state.stores[queue];
-    for entry in store.log.from(unwanted + 1).take_while(|entry| entry.event().id <= ripe).take(most) {
+    for entry in store.log.from(unwanted.max(unroutable) + 1).take_while(|entry| entry.event().id <= ripe).take(most) {
         if to != broker && !custody::is_wanted_at(state, to, entry.event()) {
-            unwanted = if ids.is_empty() { entry.event().id } else { unwanted };
+            unwanted = if ids.is_empty() && unroutable == 0 { entry.event().id } else { unwanted };
             continue;
         }
         let topic = topic_of(entry.event()).cloned().unwrap_or_default();

@@ -7,7 +7,7 @@ use crate::command::ConnId;
 use crate::federation::peer::connection::Link;
 use crate::federation::peer::permissions::Party;
 use crate::federation::peer::roster;
-use crate::federation::routing::demand;
+use crate::federation::routing::{demand, known_links};
 use crate::state::State;
 use crate::topic::settings;
 use postroad_access::{On, way_of_queue};
@@ -166,6 +166,7 @@ impl State {
             self.tell_link(&name);
         }
         roster::announce_capabilities(self);
+        known_links::announce(self);
         self.federation.routing.borders_told = Some(self.runtime.definitions_changed);
         let is_limited = |link: &Link| self.party(link).is_some() || !link.limits.admits_all();
         let all_are_limited = self.federation.peers.links.values().all(is_limited);

@@ -8,6 +8,7 @@ use crate::federation::ownership::{agreement, entry_brokers, holdings, recall, r
 use crate::federation::publication::subscription;
 use crate::federation::publication::subscription::follow;
 use crate::federation::routing::detour::Detours;
+use crate::federation::routing::known_links;
 use crate::federation::routing::leaf;
 use crate::federation::routing::replay::Resting;
 use crate::federation::routing::{
@@ -229,6 +230,7 @@ pub(crate) fn follow_demand(here: &mut Broker, is_tick: bool) -> bool {
             | Key::QueuePattern(_)
             | Key::Offered(_)
             | Key::Role
+            | Key::Defined(_)
             | Key::Unknown { .. } => {}
             Key::Link(_) | Key::Host(_) | Key::Retains | Key::TemporaryQueue(_) | Key::TemporaryTopic(_) => {}
         }
@@ -248,6 +250,9 @@ pub(crate) fn follow_demand(here: &mut Broker, is_tick: bool) -> bool {
         gossip::learn_ways(&mut here.storage);
         Detours::new(here).plan();
         Detours::new(here).plan_joins();
+    }
+    if has_moved || changed.iter().any(|key| matches!(key, Key::Defined(_))) {
+        known_links::remember(&mut here.storage);
     }
     if here.storage.state.federation.is_leaf() {
         let watches = changed.iter().filter(|key| matches!(key, Key::Watch(_)));

@@ -21,6 +21,7 @@ pub(crate) mod idle_consumers;
 pub(crate) mod interest;
 pub(crate) mod interest_views;
 mod invariants;
+pub(crate) mod known_links;
 pub(crate) mod leaf;
 pub(crate) mod network_views;
 pub(crate) mod offline_rosters;
@@ -59,6 +60,8 @@ pub(super) struct Routing {
     pub(super) leaf: Option<Leaf>,
     /// Which state of all links the ways and routes are made for.
     pub(super) topology: u64,
+    /// The routes that there would be if no link were down.
+    known_links: known_links::KnownLinks,
     /// The state of the definitions for which the borders of links were told.
     borders_told: Option<u64>,
     /// Definitions have changed, or a join has a flow of an earlier way, which has yet to end.
