@@ -76,12 +76,26 @@ impl DestinationPattern {
         }
     }
 
-    /// The correction for a pattern that is written in another syntax, and so matches only a destination with this very name.
+    /// The correction for a pattern that is written in another syntax or resembles `$private-streams`, and so matches only a
+    /// destination with this very name.
     #[must_use]
     pub fn misspelling(&self) -> Option<String> {
+        if self.resembles_private_streams() {
+            return Some(format!(
+                "the pattern '{}' stops no stream: write the topic pattern '{PRIVATE_STREAMS}'",
+                self.pattern
+            ));
+        }
         let purpose = if self.kind == DestinationKind::Queue { Purpose::Queues } else { Purpose::Topics };
         let advice = Pattern::advice_for(&self.pattern, purpose)?;
         Some(format!("the pattern '{}' is matched literally, not as a wildcard: {advice}", self.pattern))
+    }
+
+    /// Without the `$`, only the very words count: applications have topics such as `private/streams`.
+    fn resembles_private_streams(&self) -> bool {
+        let is_near = self.pattern.starts_with('$')
+            && crate::suggest::nearest(&self.pattern, [PRIVATE_STREAMS]).is_some();
+        *self != Self::private_streams() && (is_near || self.pattern == PRIVATE_STREAMS[1..])
     }
 
     /// Whether it matches. Wildcards match no name that begins with `$`: those are the broker's own.

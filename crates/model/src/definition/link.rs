@@ -452,6 +452,24 @@ mod tests {
     }
 
     #[test]
+    fn a_misspelt_pattern_for_private_streams_gets_a_warning() {
+        let warnings = |pattern| LinkSettings { exclude: vec![pattern], ..link() }.exclude_warnings().count();
+        for text in [
+            "$private-stream",
+            "$Private_Streams",
+            "$privte-streams",
+            "$private-streams/#",
+            "private-streams",
+        ] {
+            assert_eq!(warnings(DestinationPattern::topic(text)), 1, "{text}");
+        }
+        assert_eq!(warnings(DestinationPattern::queue("$private-streams")), 1);
+        for text in ["$private-streams", "private/streams", "$stream/private", "$plain/streams"] {
+            assert_eq!(warnings(DestinationPattern::topic(text)), 0, "{text}");
+        }
+    }
+
+    #[test]
     fn each_setting_is_held_to_its_range() {
         link().check("l").unwrap();
         LinkSettings { initiate: Initiate::Never, address: Vec::new(), ..link() }.check("l").unwrap();
