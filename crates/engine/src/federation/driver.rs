@@ -8,7 +8,7 @@ use crate::federation::peer::{operations, roster};
 use crate::federation::publication::order::{holds, stamps};
 use crate::federation::publication::subscription::{follow, stand_in};
 use crate::federation::publication::{
-    bridge_echo, forward, leaf_summary, rebuilt_hub, receipts, remote_subscribers,
+    bridge_echo, forward, leaf_summary, mode_change, rebuilt_hub, receipts, remote_subscribers,
 };
 use crate::federation::routing::detour::Detours;
 use crate::federation::routing::gossip::send_table;
@@ -43,6 +43,7 @@ fn tick(broker: &mut Broker, now: u64) {
     }
     broker.storage.state.federation.publications.remote.tick();
     stamps::review(&mut broker.storage.state);
+    mode_change::tick(&mut broker.storage.state);
 }
 
 /// Says what is new to the neighbours, and follows what they said; whether there is more to do.

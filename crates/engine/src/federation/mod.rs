@@ -112,6 +112,9 @@ pub(crate) use publication::forward::{
     check_filter_capacity, is_network_topic, join_owing, passes_topics, warn_if_closed,
 };
 pub(crate) use publication::late_subscribers::{may_have_missed, on_subscription_replaced};
+pub(crate) use publication::mode_change::{
+    is_marked as is_kept_for_channel, is_owed as is_owed_to_channel, mark_kept_copy, must_join_wait,
+};
 pub(crate) use publication::order::stamps::{note_stored as on_publication_stored, stamp_copy};
 
 // A subscription belongs to the network: its backlog is a queue that the brokers share.

@@ -171,7 +171,10 @@ impl Broker {
             self.storage.state.count_on_join(key, |c| c.split_horizon_total += 1);
             return Forwarded::Settled;
         }
-        let extra = self.storage.state.joined_extra(source, event, origin, hops);
+        let mut extra = self.storage.state.joined_extra(source, event, origin, hops);
+        if let Some(broker) = self.storage.state.joins.get(&key).and_then(|join| join.keeps_for) {
+            federation::mark_kept_copy(&self.storage.state, broker, &mut extra);
+        }
         let mut parcel = parcel(&self.storage.state.stores[source], event, extra);
         let arrival = self.arrive(target, &mut parcel);
         self.forwarded(key, (source, event), target, arrival)

@@ -52,7 +52,7 @@ pub(crate) enum Stop {
     NoDeadLetter,
     /// A standby whose primary runs.
     Standby,
-    /// The join that it replaces has earlier events for the same destination.
+    /// Earlier events for the same destination wait in the join that it replaces, or as publications.
     Predecessor,
 }
 
@@ -410,11 +410,12 @@ impl Storage {
             if !join.settings.enabled {
                 return Err(Stop::Paused);
             }
-            if self.state.has_predecessor(join) {
+            let is_standby = join.settings.role == JoinRole::Standby;
+            if self.state.has_predecessor(join) || federation::must_join_wait(&mut self.state, key) {
                 self.work.wake_by(self.state.now.mono.saturating_add(RETRY_MS.0), Task::Join(key));
                 return Err(Stop::Predecessor);
             }
-            if join.settings.role == JoinRole::Standby && self.primary_runs(key) {
+            if is_standby && self.primary_runs(key) {
                 return Err(Stop::Standby);
             }
         }

@@ -50,6 +50,7 @@ mod links;
 mod lost_brokers;
 mod meaning;
 mod memory;
+mod mode_changes;
 mod network;
 mod network_topics;
 mod networks;

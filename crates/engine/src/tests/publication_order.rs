@@ -204,3 +204,15 @@ fn a_leaf_keeps_the_order_when_its_cheaper_hub_fails() {
     net.down = None;
     play(&mut net, "pass 40\nd: got S =");
 }
+
+#[test]
+fn a_held_publication_reaches_a_channel_that_has_left_the_topic_mode_meanwhile() {
+    let mut net = linked(LINE);
+    play(&mut net, "c: channel t/y; object t/y::S");
+    let mut net = with_gap(net);
+    enable(&mut net.brokers[1], "c", false);
+    enable(&mut net.brokers[0], "b", true);
+    play(&mut net, "pass 3\nc: channel t/y can_receive=true; stored t/y =");
+    resolve(&mut net, 2, "b");
+    play(&mut net, "pass 2\nc: stored t/y = 2");
+}

@@ -11,7 +11,7 @@ use crate::state::State;
 use crate::store::origins::Verdict;
 use crate::topic::{retained, settings};
 use postroad_model::definition::Noun;
-use postroad_model::id::{BodyId, EventId, StoreKey, WallMs};
+use postroad_model::id::{BodyId, BrokerId, EventId, StoreKey, WallMs};
 use postroad_model::refusal::{Code, Refusal};
 use postroad_record::{Extra, StoredEvent};
 use std::sync::Arc;
@@ -166,7 +166,8 @@ pub(crate) fn unheard(state: &State, placed: &Placed) -> Option<Arc<str>> {
     .then(|| Arc::clone(topic))
 }
 
-/// Where a publication of a neighbour goes: into the channel of its topic, if there is one that takes publications (INT-18).
+/// Where a publication of a neighbour goes: into the channel of its topic, if there is one that takes publications, or did when
+/// this one was published (INT-18).
 pub(crate) fn place_by_topic(state: &State, store: StoreKey, event: StoredEvent) -> (StoreKey, StoredEvent) {
     let channel = event.extra.as_ref().filter(|_| state.fanout.log == Some(store)).and_then(|extra| {
         let channel = state.store(*state.channels.get(extra.topic.as_ref()?)?)?;
@@ -174,7 +175,9 @@ pub(crate) fn place_by_topic(state: &State, store: StoreKey, event: StoredEvent)
         let is_known =
             |origin| state.has_publication(origin) || channel.origins.judge(origin) == Verdict::Duplicate;
         let is_new = !extra.origin.is_some_and(is_known);
-        (is_new && federation::stores_publications(state, channel)).then_some(channel.key)
+        let is_owed = federation::is_kept_for_channel(&event, BrokerId(state.broker_id))
+            && extra.origin.is_some_and(|origin| federation::is_owed_to_channel(state, channel, origin));
+        (is_owed || (is_new && federation::stores_publications(state, channel))).then_some(channel.key)
     });
     (channel.unwrap_or(store), event)
 }

@@ -17,6 +17,8 @@ const UNKNOWN: Tag = *b"\xf9pr?";
 const SAME_STORE: Tag = *b"\xf9pr=";
 /// A filter whose predecessor has the origin store in the entry before. Its bits are inverted, because it was not passed.
 const OTHER_STORE: Tag = *b"\xf9pr<";
+/// The broker for which this copy is kept, if it has a subscriber of exactly its topic.
+const FOR_CHANNEL: Tag = *b"\xf9chn";
 /// The entries of a stamp that count towards [`super::MAX_STORES`]. A longer one gets the protection of subscription markers.
 const SHORT: usize = 3;
 
@@ -80,7 +82,8 @@ fn decode(entry: &Entry) -> (Tag, Digest, u64) {
 /// Whether an entry has one of the tags.
 #[inline]
 pub(super) fn is_tagged(entry: &Entry) -> bool {
-    entry[0] == HEAD[0] && matches!(decode(entry).0, HEAD | FIRST | UNKNOWN | SAME_STORE | OTHER_STORE)
+    entry[0] == HEAD[0]
+        && matches!(decode(entry).0, HEAD | FIRST | UNKNOWN | SAME_STORE | OTHER_STORE | FOR_CHANNEL)
 }
 
 /// The order of publications.
@@ -131,6 +134,21 @@ impl Provenance {
             self.0.push(super::markers::END_OF_SUBSCRIPTIONS);
         }
         self.0.rotate_left(others);
+    }
+
+    /// Adds to the stamp, if there is one, that this copy is kept for a broker with a subscriber of exactly its topic.
+    pub fn set_for_channel(&mut self, broker: BrokerId) {
+        if let Some(head) = self.0.iter().position(|entry| entry.starts_with(&HEAD)) {
+            self.0.insert(head + 1, encode(FOR_CHANNEL, Digest::of_broker(broker), 0));
+        }
+    }
+
+    /// Whether the stamp says so of this broker.
+    #[must_use]
+    #[inline]
+    pub fn is_for_channel(&self, broker: BrokerId) -> bool {
+        let mut marks = self.0.iter().filter(|entry| entry.starts_with(&FOR_CHANNEL));
+        marks.any(|entry| decode(entry).1 == Digest::of_broker(broker))
     }
 
     /// Converts the stamp's numbers to or from the form in which a link carries them. `sequence` converts the sequence number.

@@ -89,6 +89,11 @@ impl LocalInterest {
         self.subscriptions.contains_key(filter)
     }
 
+    /// Whether a durable one has.
+    pub(crate) fn has_durable_filter(&self, filter: &str) -> bool {
+        self.subscriptions.get(filter).is_some_and(|(_, durable)| *durable > 0)
+    }
+
     /// The filters that have had durable subscriptions here since before a monotonic time, or since the start.
     pub(crate) fn durable_before(&self, time: u64) -> impl Iterator<Item = &Arc<str>> {
         let durable =

@@ -12,6 +12,7 @@ pub(crate) mod forward;
 mod invariants;
 pub(crate) mod late_subscribers;
 pub(crate) mod leaf_summary;
+pub(crate) mod mode_change;
 pub(crate) mod order;
 pub(crate) mod origin;
 pub(crate) mod origin_flags;
@@ -54,6 +55,8 @@ pub(super) struct Publications {
     routed_by_neighbours: BTreeMap<Arc<str>, BrokerId>,
     /// The exchange of each defined channel at its last review.
     exchanges: BTreeMap<Arc<str>, channel_mode::Exchange>,
+    /// The joins that may have to wait for publications from before a change of their channel's mode.
+    mode_changes: mode_change::Searches,
     /// Defined channels whose subscribers get nothing from linked brokers, as the log told.
     closed: BTreeSet<StoreKey>,
     /// The progress of passing on the publications that a rebuilt hub keeps for its leaves.

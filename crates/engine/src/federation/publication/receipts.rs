@@ -10,7 +10,7 @@ use crate::federation::peer::connection;
 use crate::federation::publication::order::resends::Resend;
 use crate::federation::publication::order::{floor, holds, resends};
 use crate::federation::publication::origin_flags::Mark;
-use crate::federation::publication::{channel_mode, custody, forward, order, rebuilt_broker};
+use crate::federation::publication::{channel_mode, custody, forward, mode_change, order, rebuilt_broker};
 use crate::federation::routing::gossip::send_control;
 use crate::federation::routing::known_links;
 use crate::federation::routing::offline_rosters;
@@ -56,6 +56,9 @@ pub(crate) struct Question {
     topics: Vec<String>,
     /// The places in `topics` of those that can't reach the broker.
     barred: BTreeSet<usize>,
+    /// The places in `topics` of those whose publications have the mark of `mode_change`. A topic may be there with and without.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    named: BTreeSet<usize>,
     stores: Vec<StoreUid>,
     /// The publications: the places of their topic and of their origin store, the first event id there, and how many follow in a row.
     runs: Vec<(usize, usize, EventId, u16)>,
@@ -232,17 +235,19 @@ impl Question {
     }
 
     /// The receipt, by what `lacks` says of each publication that is not barred.
-    fn receipt(self, blind: bool, arrival: impl Fn(&str, Origin) -> Arrival) -> Receipt {
+    fn receipt(self, blind: bool, arrival: impl Fn(&str, bool, Origin) -> Arrival) -> Receipt {
         let (mut missing, mut barred) = (Vec::new(), Vec::new());
         for (at, publication) in self.publications().enumerate() {
             let runs: &mut Vec<(usize, usize)> = match publication {
                 Some((topic, _)) if self.barred.contains(&topic) => &mut barred,
                 Some(_) if self.resent.as_ref().is_some_and(|it| it.ended.contains(&at)) => continue,
-                Some((topic, origin)) => match arrival(&self.topics[topic], origin) {
-                    Arrival::Lacking => &mut missing,
-                    Arrival::Earlier if self.redirected.contains(&at) => &mut barred,
-                    Arrival::Earlier | Arrival::Repeated => continue,
-                },
+                Some((topic, origin)) => {
+                    match arrival(&self.topics[topic], self.named.contains(&topic), origin) {
+                        Arrival::Lacking => &mut missing,
+                        Arrival::Earlier if self.redirected.contains(&at) => &mut barred,
+                        Arrival::Earlier | Arrival::Repeated => continue,
+                    }
+                }
                 None => &mut missing,
             };
             match runs.last_mut() {
@@ -306,13 +311,16 @@ fn awaits_route(state: &mut State, broker: BrokerId, topic: &str) -> bool {
 }
 
 /// Whether and how a publication has arrived. Its topic is empty if it is not known.
-fn arrival_of(state: &State, asker: BrokerId, topic: &str, origin: Origin) -> Arrival {
+fn arrival_of(state: &State, asker: BrokerId, topic: &str, is_marked: bool, origin: Origin) -> Arrival {
     let is_repeated = Mark::Repeated.is_set_here(state, origin);
     let (here, origin) = (
         state.federation.publications.local.inward(topic),
         rebuilt_broker::late_origin(state, origin).unwrap_or(origin),
     );
     let channel = state.channels.get(&here).and_then(|key| state.store(*key));
+    if is_marked && channel.is_some_and(|channel| mode_change::is_owed(state, channel, origin)) {
+        return Arrival::Lacking;
+    }
     let channel = channel.filter(|channel| channel_mode::takes_publications(state, channel));
     let is_wanted = topic.is_empty() || channel.is_some() || state.fanout.may_match(&here);
     let is_in_channel = channel.is_some_and(|channel| channel.origins.judge(origin) == Verdict::Duplicate);
@@ -344,7 +352,9 @@ pub(crate) fn hear_about_publications(storage: &mut Storage, conn: ConnId, mut q
     let receipt = if question.to == BrokerId(storage.state.broker_id) {
         let Some(&asker) = question.path.first() else { return };
         question.note_ended(&storage.state);
-        Some(question.receipt(false, |topic, origin| arrival_of(&storage.state, asker, topic, origin)))
+        Some(question.receipt(false, |topic, is_marked, origin| {
+            arrival_of(&storage.state, asker, topic, is_marked, origin)
+        }))
     } else {
         pass_question(storage, question)
     };
@@ -380,7 +390,7 @@ fn pass_question(storage: &mut Storage, mut question: Question) -> Option<Receip
         return None;
     }
     let network = &state.federation.routing.network;
-    network.as_ref()?.is_complete(next).then(|| question.receipt(true, |_, _| Arrival::Lacking))
+    network.as_ref()?.is_complete(next).then(|| question.receipt(true, |_, _, _| Arrival::Lacking))
 }
 
 /// Whether publications that other brokers have resent to a broker may wait here.
@@ -612,21 +622,27 @@ fn question_for(
     let (ripe, most) =
         (progress.ripe.0.max(progress.repeat_up_to), if progress.is_slow { BATCH.0 } else { BATCH.1 });
     let mut unwanted = if to != broker && progress.unwanted.1 == changes { progress.unwanted.0 } else { 0 };
-    let unroutable = if progress.unroutable.1 == known_links::version(state) { progress.unroutable.0 } else { 0 };
+    let unroutable =
+        if progress.unroutable.1 == known_links::version(state) { progress.unroutable.0 } else { 0 };
     let (mut question, mut ids) = (Question { to, ..Question::default() }, Vec::new());
-    let (mut topics, mut bytes) = (BTreeMap::<Arc<str>, usize>::new(), 0);
+    let (mut topics, mut bytes) = (BTreeMap::<(Arc<str>, bool), usize>::new(), 0);
     let store = &state.stores[queue];
-    for entry in store.log.from(unwanted.max(unroutable) + 1).take_while(|entry| entry.event().id <= ripe).take(most) {
+    for entry in
+        store.log.from(unwanted.max(unroutable) + 1).take_while(|entry| entry.event().id <= ripe).take(most)
+    {
         if to != broker && !custody::is_wanted_at(state, to, entry.event()) {
             unwanted = if ids.is_empty() && unroutable == 0 { entry.event().id } else { unwanted };
             continue;
         }
         let topic = topic_of(entry.event()).cloned().unwrap_or_default();
-        let at = *topics.entry(topic).or_insert_with_key(|topic| {
-            bytes += topic.len();
-            question.topics.push(topic.to_string());
-            question.topics.len() - 1
-        });
+        let at = *topics.entry((topic, mode_change::is_marked(entry.event(), to))).or_insert_with_key(
+            |(topic, is_marked)| {
+                bytes += topic.len();
+                question.named.extend(is_marked.then_some(question.topics.len()));
+                question.topics.push(topic.to_string());
+                question.topics.len() - 1
+            },
+        );
         let origin = store.origin_of(entry.event());
         question.add(at, origin);
         question.redirected.extend(Mark::Redirected.is_set(state, queue, origin).then_some(ids.len()));

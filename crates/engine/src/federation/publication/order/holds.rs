@@ -28,6 +28,7 @@ use postroad_model::refusal::{Code, Refusal};
 use postroad_model::settings::StoreType;
 use postroad_record::{Component, Removal, StoredEvent};
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 /// The publications of one entry broker that wait at most. Later ones stay at the neighbour, as when `$topics` is full.
 const MAX_HELD: usize = 10_000;
@@ -159,7 +160,12 @@ pub(crate) fn hold(
     if is_resent {
         Mark::Repeated.set_here(&mut broker.storage, origin);
     }
-    let id = broker.store_event(queue, event.body, &facts, event.extra.clone());
+    let (state, mut extra) = (&broker.storage.state, event.extra.clone());
+    if let Some(extra) = extra.as_mut().filter(|_| state.fanout.log != Some(store)) {
+        // The channel may leave the topic mode meanwhile, and the entry broker will not resend a held publication.
+        Arc::make_mut(extra).provenance.set_for_channel(BrokerId(state.broker_id));
+    }
+    let id = broker.store_event(queue, event.body, &facts, extra);
     holds(&mut broker.storage.state).get_mut(&stamp.entry)?.add(id, event);
     Some(Ok(()))
 }

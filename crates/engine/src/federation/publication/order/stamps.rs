@@ -5,7 +5,7 @@
 
 use super::{is_enabled, own_digest, own_sequence};
 use crate::broker::Broker;
-use crate::federation::publication::{custody, duplicates, origin};
+use crate::federation::publication::{custody, duplicates, mode_change, origin};
 use crate::state::State;
 use crate::topic::settings;
 use postroad_model::id::{BrokerId, EventId, Origin, StoreKey};
@@ -161,7 +161,13 @@ pub(crate) fn keep_unstored(broker: &mut Broker, event: &StoredEvent) {
             && custody::is_wanted_at(state, to, &copy)
             && duplicates::is_owed(state, extra, to)
     });
-    owed.into_iter().for_each(|(_, queue)| custody::copy_publication(broker, &copy, queue, None));
+    for (to, queue) in owed {
+        let mut copy = copy.clone();
+        if let Some(extra) = &mut copy.extra {
+            mode_change::mark_kept_copy(&broker.storage.state, to, Arc::make_mut(extra));
+        }
+        custody::copy_publication(broker, &copy, queue, None);
+    }
 }
 
 /// As [`keep_unstored`], for any publication that has arrived again.

@@ -1,0 +1,89 @@
+//! Publications that are under way when their channel leaves the topic mode (INT-18).
+//!
+//! The channel's named objects are owed those that entered the network before the change. The receiver can't tell them from later
+//! ones, which it may still get for wildcards or for other brokers. So the entry broker marks each copy that it keeps for a subscriber
+//! of exactly its topic. It resends a marked copy that the channel lacks, and its own joins to that channel wait meanwhile.
+
+use crate::channel::switch_off::Switch;
+use crate::federation::publication::{channel_mode, order};
+use crate::message::transit::topic_of;
+use crate::state::State;
+use crate::store::Store;
+use crate::store::origins::Verdict;
+use crate::store::role::kept_queue;
+use postroad_model::address::Kind;
+use postroad_model::id::{BrokerId, EventId, JoinKey, Origin};
+use postroad_record::{Extra, StoredEvent};
+use std::collections::BTreeMap;
+
+/// Kept publications that one run of a join looks at.
+const SEARCHED: usize = 16_384;
+
+/// For each join, the first kept publication that it may have to wait for; `None` if there is none any more.
+#[derive(Debug, Default)]
+pub(super) struct Searches(BTreeMap<JoinKey, Option<EventId>>);
+
+/// Marks the copy that is kept for a broker, if that subscribes to exactly its topic. A channel that is routed here has closed those
+/// of the neighbours, even if they do not know it yet.
+pub(crate) fn mark_kept_copy(state: &State, to: BrokerId, copy: &mut Extra) {
+    let (Some(topic), Some(roster)) = (&copy.topic, state.federation.peers.rosters.all.get(&to)) else {
+        return;
+    };
+    let is_routed = || {
+        channel_mode::routed_entry(state, &state.federation.publications.local.inward(topic)).is_some()
+            && state.federation.peers.lead_to(&roster.name)
+    };
+    if roster.filters.contains(topic) && !is_routed() {
+        copy.provenance.set_for_channel(to);
+    }
+}
+
+pub(crate) fn is_marked(event: &StoredEvent, to: BrokerId) -> bool {
+    event.extra.as_ref().is_some_and(|extra| extra.provenance.is_for_channel(to))
+}
+
+/// Whether a channel that has left the topic mode still needs a marked publication. With a durable filter of the channel's name, the
+/// mark may stand for an MQTT session, which does not read the channel.
+pub(crate) fn is_owed(state: &State, channel: &Store, origin: Origin) -> bool {
+    !channel_mode::takes_publications(state, channel)
+        && channel_mode::may_be_open(state, channel)
+        && !Switch::Receive.is_off(state, channel)
+        && channel.channel().is_some_and(|it| it.readers.objects > 0)
+        && !state.federation.publications.local.has_durable_filter(&channel.name)
+        && channel.origins.judge(origin) == Verdict::New
+}
+
+/// Whether a join must wait, because its destination has yet to confirm earlier events that went there as publications.
+pub(crate) fn must_join_wait(state: &mut State, key: JoinKey) -> bool {
+    let Some(next) = state.federation.publications.mode_changes.0.get(&key).copied().unwrap_or(Some(0))
+    else {
+        return false;
+    };
+    let next = first_awaited(state, key, next);
+    state.federation.publications.mode_changes.0.insert(key, next);
+    next.is_some()
+}
+
+/// The first marked publication of a join's channel from `from` on, or the id at which the search goes on.
+fn first_awaited(state: &State, key: JoinKey, from: EventId) -> Option<EventId> {
+    let join = state.joins.get(&key).filter(|_| order::is_enabled(state))?;
+    let (source, to) = (state.store(join.source)?, state.destination_away(&join.settings)?);
+    if to.name != *source.name || to.kind == Some(Kind::Queue) {
+        return None;
+    }
+    // In the topic mode, marked publications never cease.
+    channel_mode::routed_entry(state, &source.name)?;
+    let broker = to.broker.filter(|broker| state.federation.peers.lead_to(broker))?;
+    let mut rosters = state.federation.peers.rosters.all.iter().filter(|(_, roster)| roster.name == broker);
+    let (id, queue) = rosters.find_map(|(id, _)| Some((*id, state.queues.get(kept_queue(*id).as_str())?)))?;
+    let topic = state.federation.publications.local.outward(&source.name);
+    let events = state.stores[*queue].log.from(from).map(|entry| entry.event());
+    let is_awaited = |event: &StoredEvent| is_marked(event, id) && topic_of(event) == Some(&topic);
+    let (_, first) = events.enumerate().find(|(at, event)| *at == SEARCHED || is_awaited(event))?;
+    Some(first.id)
+}
+
+/// Forgets the joins that have ended.
+pub(crate) fn tick(state: &mut State) {
+    state.federation.publications.mode_changes.0.retain(|join, _| state.joins.contains_key(join));
+}

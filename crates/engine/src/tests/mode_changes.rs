@@ -1,0 +1,83 @@
+//! The named objects of a channel get the publications from before it left the topic mode, and no later ones (INT-18).
+
+use super::leaves::two_hubs;
+use super::meaning::{linked, play};
+use super::network::Network;
+use super::rerouting::stop;
+use postroad_testkit::proves;
+
+fn subscribed() -> Network {
+    let mut net = linked(&[(0, 1), (1, 2)]);
+    play(&mut net, "ab: channel t\nc: channel copy\nb: object t::S; consume S t::S credit=99\npass 3");
+    net
+}
+
+/// The publications 1 and 2 wait at `a` for the named object `t::S` at `b`.
+fn with_backlog() -> Network {
+    let mut net = subscribed();
+    net.barred = Some([0, 1]);
+    net.cut_at(&[0, 1]);
+    play(&mut net, "a: publish t 1 2\npass 3");
+    net
+}
+
+#[test]
+fn a_join_at_the_subscribers_broker_does_not_lose_the_backlog() {
+    for restart in ["wait 0", "restart checkpoint"] {
+        let mut net = with_backlog();
+        play(&mut net, "b: consume W topic://t/# durable=W credit=99; join t->copy@c");
+        play(&mut net, &format!("a: {restart}"));
+        net.barred = None;
+        net.cut();
+        play(&mut net, "pass 20\nb: got S = 1 2; got W = 1 2");
+        play(&mut net, "a: publish t 3\npass 9\nb: got S =; got W = 3");
+    }
+    proves("INT-18");
+}
+
+#[test]
+fn a_join_at_the_publishers_broker_does_not_overtake_the_backlog() {
+    let mut net = subscribed();
+    net.stalled = Some(0);
+    play(&mut net, "a: publish t 1 2; join t->t@b filter=\"k = 1\"; publish t 3{k=1} 4{k=2} 5{k=1}\npass 3");
+    net.stalled = None;
+    play(&mut net, "pass 20\nb: got S = 1 2 3 5");
+}
+
+#[test]
+fn interest_does_not_overtake_the_backlog() {
+    let mut net = with_backlog();
+    play(&mut net, "a: channel t can_send=true\nb: channel t can_receive=true");
+    net.barred = None;
+    let has_interest = (0..30).any(|_| {
+        play(&mut net, "pass 1");
+        net.brokers[0].engine.state().join_index.by_name.keys().any(|name| name.ends_with("/t"))
+    });
+    assert!(has_interest);
+    play(&mut net, "a: publish t 3\npass 20\nb: got S = 1 2 3");
+}
+
+#[test]
+fn the_hub_resends_the_backlog_of_a_leaf() {
+    let mut net = two_hubs();
+    play(&mut net, "d: channel t; object t::S; consume S t::S credit=99\npass 3");
+    stop(&mut net, 3);
+    play(&mut net, "c: publish topic://t 1 2\nd: channel t can_receive=true\npass 3");
+    net.down = None;
+    play(&mut net, "pass 20\nc: publish topic://t 3\npass 5\nd: got S = 1 2");
+}
+
+#[test]
+fn subscribers_elsewhere_and_wildcards_do_not_open_a_routed_channel() {
+    let mut net = linked(&[(0, 1), (1, 2)]);
+    play(
+        &mut net,
+        "b: channel t can_receive=true; object t::S; consume W topic://# durable=W credit=99
+         c: consume C topic://t durable=C credit=99
+         pass 3
+         a: publish topic://t 1
+         pass 9
+         b: got W = 1; stored t =
+         c: got C = 1",
+    );
+}
