@@ -96,7 +96,7 @@ impl Storage {
                 _ = facts.known_links.insert((broker, name.into()), *link);
             }
             Fact::KnownLink { broker, name, link: None } => {
-                _ = facts.known_links.remove(&(broker, name.into()))
+                _ = facts.known_links.remove(&(broker, name.into()));
             }
             Fact::Unknown(raw) => {
                 if let Some(removal) = raw.removal() {

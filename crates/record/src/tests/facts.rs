@@ -54,6 +54,18 @@ fn mqi(noun: Noun, name: &str, target: &str) -> Fact {
     })
 }
 
+fn known_link(broker: BrokerId) -> Fact {
+    let link = crate::KnownLink {
+        to: BrokerId([1; 16]),
+        sends: true,
+        cost: 1,
+        limits: Default::default(),
+        border: Default::default(),
+        is_of_leaf: false,
+    };
+    Fact::KnownLink { broker, name: "b".into(), link: Some(Box::new(link)) }
+}
+
 /// The meaning of each line of `golden-facts.txt`.
 fn samples() -> Vec<Fact> {
     let hub = BrokerId(0x7f3d_f240_8d8a_e4cf_8ef2_c90c_7183_03c6_u128.to_be_bytes());
@@ -121,18 +133,7 @@ fn samples() -> Vec<Fact> {
         Fact::Missed { object, filter: "news/#".into(), range: Some(1..4) },
         Fact::TemporaryQueue { name: "$tmp.c:1".into(), user: Some("app".into()) },
         Fact::Suspended(true),
-        Fact::KnownLink {
-            broker: hub,
-            name: "b".into(),
-            link: Some(Box::new(crate::KnownLink {
-                to: BrokerId([1; 16]),
-                sends: true,
-                cost: 1,
-                limits: Default::default(),
-                border: Default::default(),
-                is_of_leaf: false,
-            })),
-        },
+        known_link(hub),
     ]
 }
 
