@@ -172,9 +172,7 @@ impl Broker {
             return Forwarded::Settled;
         }
         let mut extra = self.storage.state.joined_extra(source, event, origin, hops);
-        if let Some(broker) = self.storage.state.joins.get(&key).and_then(|join| join.keeps_for) {
-            federation::mark_kept_copy(&self.storage.state, broker, &mut extra);
-        }
+        federation::mark_join_copy(&self.storage.state, key, &mut extra);
         let mut parcel = parcel(&self.storage.state.stores[source], event, extra);
         let arrival = self.arrive(target, &mut parcel);
         self.forwarded(key, (source, event), target, arrival)

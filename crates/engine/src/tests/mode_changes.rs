@@ -4,6 +4,7 @@ use super::leaves::two_hubs;
 use super::meaning::{linked, play};
 use super::network::Network;
 use super::rerouting::stop;
+use postroad_model::definition::LinkSettings;
 use postroad_testkit::proves;
 
 fn subscribed() -> Network {
@@ -80,4 +81,17 @@ fn subscribers_elsewhere_and_wildcards_do_not_open_a_routed_channel() {
          b: got W = 1; stored t =
          c: got C = 1",
     );
+}
+
+#[test]
+fn the_channel_of_a_hub_gets_the_backlog_of_its_leaf() {
+    for change in ["b: channel t can_send=true\na: channel t can_receive=true", "b: join t->t@a"] {
+        let mut net = Network::with_leaves(&["a", "b"], 1);
+        net.link(1, "a", 0, LinkSettings::default());
+        play(&mut net, "ab: channel t\na: object t::S; consume S t::S credit=99\npass 3");
+        net.stalled = Some(1);
+        play(&mut net, &format!("b: publish t 1 2\n{change}\npass 3\nb: publish t 3\npass 3"));
+        net.stalled = None;
+        play(&mut net, "pass 20\na: got S = 1 2 3");
+    }
 }

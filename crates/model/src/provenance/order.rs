@@ -17,7 +17,7 @@ const UNKNOWN: Tag = *b"\xf9pr?";
 const SAME_STORE: Tag = *b"\xf9pr=";
 /// A filter whose predecessor has the origin store in the entry before. Its bits are inverted, because it was not passed.
 const OTHER_STORE: Tag = *b"\xf9pr<";
-/// The broker for which this copy is kept, if it has a subscriber of exactly its topic.
+/// The broker that this copy is for, if it has a subscriber of exactly its topic.
 const FOR_CHANNEL: Tag = *b"\xf9chn";
 /// The entries of a stamp that count towards [`super::MAX_STORES`]. A longer one gets the protection of subscription markers.
 const SHORT: usize = 3;
@@ -136,11 +136,10 @@ impl Provenance {
         self.0.rotate_left(others);
     }
 
-    /// Adds to the stamp, if there is one, that this copy is kept for a broker with a subscriber of exactly its topic.
+    /// Adds to the stamp that this copy is for a broker with a subscriber of exactly its topic. A leaf's copy has no other part of a stamp.
     pub fn set_for_channel(&mut self, broker: BrokerId) {
-        if let Some(head) = self.0.iter().position(|entry| entry.starts_with(&HEAD)) {
-            self.0.insert(head + 1, encode(FOR_CHANNEL, Digest::of_broker(broker), 0));
-        }
+        let at = self.0.iter().position(|entry| entry.starts_with(&HEAD)).map_or(0, |head| head + 1);
+        self.0.insert(at, encode(FOR_CHANNEL, Digest::of_broker(broker), 0));
     }
 
     /// Whether the stamp says so of this broker.

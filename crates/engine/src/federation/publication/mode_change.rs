@@ -5,14 +5,15 @@
 //! of exactly its topic. It resends a marked copy that the channel lacks, and its own joins to that channel wait meanwhile.
 
 use crate::channel::switch_off::Switch;
-use crate::federation::publication::{channel_mode, order};
+use crate::federation::flow::joins;
+use crate::federation::publication::{channel_mode, custody, order, rebuilt_hub};
 use crate::message::transit::topic_of;
 use crate::state::State;
 use crate::store::Store;
 use crate::store::origins::Verdict;
 use crate::store::role::kept_queue;
 use postroad_model::address::Kind;
-use postroad_model::id::{BrokerId, EventId, JoinKey, Origin};
+use postroad_model::id::{BrokerId, EventId, JoinKey, Origin, StoreKey};
 use postroad_record::{Extra, StoredEvent};
 use std::collections::BTreeMap;
 
@@ -23,17 +24,34 @@ const SEARCHED: usize = 16_384;
 #[derive(Debug, Default)]
 pub(super) struct Searches(BTreeMap<JoinKey, Option<EventId>>);
 
-/// Marks the copy that is kept for a broker, if that subscribes to exactly its topic. A channel that is routed here has closed those
-/// of the neighbours, even if they do not know it yet.
-pub(crate) fn mark_kept_copy(state: &State, to: BrokerId, copy: &mut Extra) {
+/// Marks the copy that a join makes: one that is kept, or one that a leaf sends to a hub, which keeps none for itself.
+pub(crate) fn mark_join_copy(state: &State, join: JoinKey, copy: &mut Extra) {
+    let Some(join) = state.joins.get(&join) else { return };
+    let hub = || hub_named(state, join.interested.as_deref()?);
+    if let Some(to) = join.keeps_for.or_else(hub) {
+        mark_copy(state, to, copy);
+    }
+}
+
+/// At a leaf: the id of a hub, also while it is offline.
+fn hub_named(state: &State, name: &str) -> Option<BrokerId> {
+    let links = state.federation.is_leaf().then_some(&state.federation.peers.links)?;
+    links.values().filter_map(|link| link.met.as_ref()).find(|(met, _)| met == name).map(|(_, id)| *id)
+}
+
+/// Marks the copy for a broker, if that subscribes to exactly its topic. A channel that is routed here has closed those of the
+/// neighbours, even if they do not know it yet.
+pub(crate) fn mark_copy(state: &State, to: BrokerId, copy: &mut Extra) {
     let (Some(topic), Some(roster)) = (&copy.topic, state.federation.peers.rosters.all.get(&to)) else {
         return;
     };
+    let is_subscribed = roster.filters.contains(topic)
+        || (state.federation.is_leaf() && rebuilt_hub::is_own_filter(state, to, topic));
     let is_routed = || {
         channel_mode::routed_entry(state, &state.federation.publications.local.inward(topic)).is_some()
             && state.federation.peers.lead_to(&roster.name)
     };
-    if roster.filters.contains(topic) && !is_routed() {
+    if is_subscribed && order::is_enabled(state) && !is_routed() {
         copy.provenance.set_for_channel(to);
     }
 }
@@ -74,13 +92,22 @@ fn first_awaited(state: &State, key: JoinKey, from: EventId) -> Option<EventId> 
     // In the topic mode, marked publications never cease.
     channel_mode::routed_entry(state, &source.name)?;
     let broker = to.broker.filter(|broker| state.federation.peers.lead_to(broker))?;
-    let mut rosters = state.federation.peers.rosters.all.iter().filter(|(_, roster)| roster.name == broker);
-    let (id, queue) = rosters.find_map(|(id, _)| Some((*id, state.queues.get(kept_queue(*id).as_str())?)))?;
+    let (id, queue) = queue_for(state, &broker)?;
     let topic = state.federation.publications.local.outward(&source.name);
-    let events = state.stores[*queue].log.from(from).map(|entry| entry.event());
+    let events = state.store(queue)?.log.from(from).map(|entry| entry.event());
     let is_awaited = |event: &StoredEvent| is_marked(event, id) && topic_of(event) == Some(&topic);
     let (_, first) = events.enumerate().find(|(at, event)| *at == SEARCHED || is_awaited(event))?;
     Some(first.id)
+}
+
+/// The id of a neighbour, and the queue in which marked copies wait for its confirmation.
+fn queue_for(state: &State, neighbour: &str) -> Option<(BrokerId, StoreKey)> {
+    if let Some(hub) = hub_named(state, neighbour) {
+        return Some((hub, joins::join_queue(state, custody::topic_join(state, neighbour)?.key)?));
+    }
+    let mut rosters =
+        state.federation.peers.rosters.all.iter().filter(|(_, roster)| roster.name == neighbour);
+    rosters.find_map(|(id, _)| Some((*id, *state.queues.get(kept_queue(*id).as_str())?)))
 }
 
 /// Forgets the joins that have ended.

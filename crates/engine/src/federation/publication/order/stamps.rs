@@ -164,7 +164,7 @@ pub(crate) fn keep_unstored(broker: &mut Broker, event: &StoredEvent) {
     for (to, queue) in owed {
         let mut copy = copy.clone();
         if let Some(extra) = &mut copy.extra {
-            mode_change::mark_kept_copy(&broker.storage.state, to, Arc::make_mut(extra));
+            mode_change::mark_copy(&broker.storage.state, to, Arc::make_mut(extra));
         }
         custody::copy_publication(broker, &copy, queue, None);
     }
