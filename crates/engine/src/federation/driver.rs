@@ -8,13 +8,13 @@ use crate::federation::peer::{operations, roster};
 use crate::federation::publication::order::{holds, stamps};
 use crate::federation::publication::subscription::{follow, stand_in};
 use crate::federation::publication::{
-    bridge_echo, forward, leaf_summary, rebuilt_hub, receipts, remote_subscribers,
+    bridge_echo, forward, leaf_summary, mode_change, rebuilt_hub, receipts, remote_subscribers,
 };
 use crate::federation::routing::detour::Detours;
 use crate::federation::routing::gossip::send_table;
 use crate::federation::routing::unrouted::UnroutedMessages;
 use crate::federation::routing::{
-    demand, idle_consumers, interest, leaf, offline_rosters, redaction, replay, stranded, trace,
+    demand, idle_consumers, interest, known_links, leaf, offline_rosters, redaction, replay, stranded, trace,
 };
 use crate::scheduler::Task;
 use postroad_model::id::BrokerId;
@@ -43,6 +43,7 @@ fn tick(broker: &mut Broker, now: u64) {
     }
     broker.storage.state.federation.publications.remote.tick();
     stamps::review(&mut broker.storage.state);
+    mode_change::tick(&mut broker.storage.state);
 }
 
 /// Says what is new to the neighbours, and follows what they said; whether there is more to do.
@@ -94,6 +95,7 @@ pub(crate) fn talk(broker: &mut Broker) -> bool {
     leaf_summary::update(&mut broker.storage, has_moved || is_tick);
     let more_channels = interest::follow_interest(broker);
     if is_tick {
+        known_links::forget_deleted(&mut broker.storage);
         // A retirement that is under way has yet to pass its broker's name on.
         let withheld: Vec<BrokerId> = broker
             .storage

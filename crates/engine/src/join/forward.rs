@@ -171,7 +171,8 @@ impl Broker {
             self.storage.state.count_on_join(key, |c| c.split_horizon_total += 1);
             return Forwarded::Settled;
         }
-        let extra = self.storage.state.joined_extra(source, event, origin, hops);
+        let mut extra = self.storage.state.joined_extra(source, event, origin, hops);
+        federation::mark_join_copy(&self.storage.state, key, &mut extra);
         let mut parcel = parcel(&self.storage.state.stores[source], event, extra);
         let arrival = self.arrive(target, &mut parcel);
         self.forwarded(key, (source, event), target, arrival)

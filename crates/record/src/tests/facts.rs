@@ -27,7 +27,7 @@ macro_rules! names {
 names! {
     Configured, Compatibility, ClockSteps, FileUsers, Disowned, Resends, RefusedPeer, Replaced, Rebuilt, Backfilled,
     HubFilter, Delegation, HomeResolved, MqiAttributes, Advertised, Instances, Delayed, UserIdentity, Leftover, Missed,
-    TemporaryQueue, Suspended
+    TemporaryQueue, Suspended, KnownLink
 }
 
 fn queue(name: &str, json: &str) -> Fact {
@@ -52,6 +52,18 @@ fn mqi(noun: Noun, name: &str, target: &str) -> Fact {
         target: target.into(),
         settings: Box::new(settings),
     })
+}
+
+fn known_link(broker: BrokerId) -> Fact {
+    let link = crate::KnownLink {
+        to: BrokerId([1; 16]),
+        sends: true,
+        cost: 1,
+        limits: Default::default(),
+        border: Default::default(),
+        is_of_leaf: false,
+    };
+    Fact::KnownLink { broker, name: "b".into(), link: Some(Box::new(link)) }
 }
 
 /// The meaning of each line of `golden-facts.txt`.
@@ -121,6 +133,7 @@ fn samples() -> Vec<Fact> {
         Fact::Missed { object, filter: "news/#".into(), range: Some(1..4) },
         Fact::TemporaryQueue { name: "$tmp.c:1".into(), user: Some("app".into()) },
         Fact::Suspended(true),
+        known_link(hub),
     ]
 }
 
