@@ -377,7 +377,7 @@ behaviours! {
         before: "An exclusive queue or a message group moves to its new consumer after 10 seconds, even if a reachable broker has not \
             replied. Messages may then be delivered out of order. When a route changes, publications can overtake earlier ones.",
         after: "The move waits for every reachable broker, and a publication for a durable subscriber waits for the earlier ones of its \
-            entry broker. A message that could only go back waits for its unreachable entry broker. `order_timeout` or \
+            entry broker. Messages wait for their lost entry broker in more cases of a moving consumer. `order_timeout` or \
             `link resolve` ends these waits.",
     }
     InheritedOff("inherited-off", V0_7, Scope::AllListeners) {

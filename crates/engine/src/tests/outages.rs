@@ -147,7 +147,7 @@ fn an_isolated_broker_keeps_its_later_messages_from_its_own_consumers() {
 #[test]
 fn an_isolated_broker_waits_for_messages_that_a_former_owner_has_passed_on() {
     for (settings, facts) in KEYS {
-        let mut net = network(&vec![(0, None, 9), (1, None, 9)]);
+        let mut net = linked(&[(0, 1), (1, 2)]);
         play(&mut net, &format!("abc: queue jobs {settings}\nb: consume B jobs credit=1"));
         play(&mut net, &format!("a: publish jobs 0..2{facts}\nb: got B = 0; ack B 0"));
         stop(&mut net, 0);
@@ -539,7 +539,7 @@ fn messages_that_are_divided_after_their_entry_broker_was_lost_wait_for_it() {
 #[test]
 fn messages_that_must_go_back_stay_before_the_later_ones_of_their_lost_entry_broker() {
     for (settings, facts) in KEYS {
-        let mut net = linked(&[(0, 1), (1, 2)]);
+        let mut net = network(&vec![(0, None, 9), (1, None, 9)]);
         play(&mut net, &format!("abc: queue jobs {settings}\nb: consume B jobs credit=1"));
         play(&mut net, &format!("a: publish jobs 0..2{facts}\nb: got B = 0; ack B 0"));
         stop(&mut net, 0);

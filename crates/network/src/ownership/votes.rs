@@ -15,6 +15,8 @@ pub struct Votes {
     rounds: BTreeMap<(BrokerId, Round), KeySet>,
     /// The rounds that the member states its answers to, each with the keys for which that answer does not count.
     answered: BTreeMap<(BrokerId, Round), KeySet>,
+    /// The keys that this broker claims itself.
+    own_claim: KeySet,
     keys: KeySet,
 }
 
@@ -27,6 +29,7 @@ impl Votes {
         let claims = claims.chain([(peers.own, peers.own_claim)]);
         let current: BTreeMap<_, _> =
             claims.filter_map(|(claimant, it)| Some(((claimant, it?.round), it?.keys))).collect();
+        self.own_claim = peers.own_claim.map(|claim| claim.keys).unwrap_or_default();
         let answered = std::mem::take(&mut self.answered);
         if let Some(statement) = peers.statements.get(&member) {
             self.keys = self.keys | statement.claimed();
@@ -48,8 +51,10 @@ impl Votes {
         if peers.bystanders.contains(&member) { KeySet::all() } else { self.keys }
     }
 
-    /// Voids the answers so far for these keys, because the member may have got messages of them since.
+    /// Voids the answers so far for these keys, because the member may have got messages of them since. The answers to an own
+    /// claim stay, because it is won only by two quiet rounds.
     pub fn void(&mut self, keys: KeySet) {
+        let keys = keys - self.own_claim;
         self.keys = self.keys - keys;
         self.answered.values_mut().for_each(|void| *void = *void | keys);
     }
@@ -115,6 +120,16 @@ mod tests {
         assert_eq!(votes.follow(&peers(Some((1, 7)), Some(1)), RELAY, awaited), KeySet::default());
         assert_eq!(votes.follow(&peers(Some((2, 7)), Some(1)), RELAY, awaited), KeySet::default());
         assert_eq!(votes.follow(&peers(Some((2, 7)), Some(2)), RELAY, awaited), awaited);
+    }
+
+    #[test]
+    fn an_answer_to_an_own_claim_is_never_void() {
+        let (mut votes, awaited) = (Votes::default(), KeySet::of(7));
+        let own_claim = Some(Claim { round: (0, 1), keys: awaited });
+        let claimant = Peers { own: CLAIMANT, own_claim, ..peers(None, Some(1)) };
+        assert_eq!(votes.follow(&claimant, RELAY, KeySet::default()), awaited);
+        votes.void(awaited);
+        assert_eq!(votes.follow(&peers(None, None), RELAY, awaited), awaited);
     }
 
     #[test]

@@ -6,6 +6,7 @@ use crate::federation::ownership::records::Fact;
 use crate::federation::ownership::{lost_relay, recall};
 use crate::state::State;
 use crate::storage::Storage;
+use postroad_model::compatibility::Behaviour;
 use postroad_model::id::{BrokerId, StoreKey};
 use postroad_model::transit::Carried;
 use postroad_network::ownership::{KeySet, Peers, WHOLE_QUEUE};
@@ -34,16 +35,21 @@ pub(super) fn may_return(state: &State, queue: StoreKey) -> bool {
             .is_some_and(|known| known.values().any(Option::is_some))
 }
 
+fn is_known(state: &State, queue: StoreKey, broker: BrokerId) -> bool {
+    state.federation.ownership.entry_brokers.get(&queue).is_some_and(|known| known.contains_key(&broker))
+}
+
 /// A message arrives on a route.
 #[cold]
 pub(crate) fn note_arrival(storage: &mut Storage, queue: StoreKey, carried: &Carried) {
-    let State { federation, stores, .. } = &mut storage.state;
     let Some(&broker) = carried.transit.as_ref().and_then(|transit| transit.path.first()) else { return };
-    let is_known =
-        federation.ownership.entry_brokers.get(&queue).is_some_and(|known| known.contains_key(&broker));
+    if is_known(&storage.state, queue, broker) || is_undecided(&mut storage.state, broker) {
+        return;
+    }
+    let State { federation, stores, .. } = &mut storage.state;
     // The table limits the number of brokers, whatever paths a neighbour names.
     let name = federation.routing.network.as_ref().and_then(|network| network.name(broker));
-    if is_known || name.is_none() || !stores[queue].is_public_queue() {
+    if name.is_none() || !stores[queue].is_public_queue() {
         return;
     }
     let is_member = stores[queue].expect_queue().routes.assignment().is_some_and(|it| it.is_member(broker));
@@ -113,11 +119,17 @@ fn adopt(storage: &mut Storage, queue: StoreKey, peers: &Peers) {
     }
 }
 
+/// Whether an entry broker is unreachable, so that it is not known whether it shares the queue. Below compatibility 0.7 it counts as
+/// not sharing it.
+fn is_undecided(state: &mut State, broker: BrokerId) -> bool {
+    state.compatibility.has(Behaviour::OrderWithoutClocks) && !state.federation.is_there(broker)
+}
+
 /// The name of an unreachable entry broker to which nothing returns, because its messages have arrived after it was lost.
 pub(super) fn missing_name(state: &mut State, queue: StoreKey, broker: BrokerId) -> Option<Arc<str>> {
-    let waits = lost_relay::is_strict(state) && !state.stores[queue].role().is_subscription();
-    let is_missing = waits && name_of(state, queue, broker).is_none();
-    let is_lost = is_missing && !state.federation.is_there(broker);
+    let is_lost = !is_known(state, queue, broker)
+        && !state.stores[queue].role().is_subscription()
+        && is_undecided(state, broker);
     let roster = state.federation.peers.rosters.all.get(&broker).filter(|it| is_lost && !it.is_retired());
     roster.map(|it| it.name.as_str().into())
 }

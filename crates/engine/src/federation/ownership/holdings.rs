@@ -63,6 +63,8 @@ struct Holding {
     unwatched: KeySet,
     /// The keys that the owner had or claimed at the last review.
     owned: KeySet,
+    /// The keys that other owners had at the last review, and for which these have got holdings.
+    followed: KeySet,
 }
 
 impl Holding {
@@ -80,6 +82,7 @@ impl Holding {
             is_in_doubt: false,
             unwatched: KeySet::default(),
             owned: KeySet::default(),
+            followed: KeySet::default(),
         }
     }
 
@@ -565,16 +568,20 @@ fn follow_new_owners(storage: &mut Storage, queue: StoreKey, to: &Arc<str>, form
 /// A key that is still on a trail has got its new owner without this broker, so its messages may go there at any time. That owner
 /// may be lost before a reply tells of it.
 pub(super) fn follow_missed_claims(storage: &mut Storage, queue: StoreKey) {
-    let (state, name) = (&storage.state, Arc::clone(&storage.state.stores[queue].name));
-    let (holdings, mut missed) = (&state.federation.ownership.holdings, Vec::new());
-    for Holding { to, target, keys, .. } in holdings.of(&name).filter(|it| !it.is_in_doubt) {
-        let Target::Owner(former) = *target else { continue };
-        let keys = *keys & route_history::keys_on_trail(state, queue, to, former);
-        for (owner, keys) in new_owners(state, queue, to, former, keys) {
-            let known = holdings.of(&name).find(|it| it.to == *to && it.target == Target::Owner(owner));
-            missed.push((Arc::clone(to), owner, keys - known.map(|it| it.keys).unwrap_or_default()));
+    let state = &mut storage.state;
+    let name = Arc::clone(&state.stores[queue].name);
+    let Some(mut all) = state.federation.ownership.holdings.by_queue.remove(&name) else { return };
+    let mut missed = Vec::new();
+    for holding in all.iter_mut().filter(|it| !it.is_in_doubt) {
+        let Target::Owner(former) = holding.target else { continue };
+        let keys = holding.keys & route_history::keys_on_trail(state, queue, &holding.to, former);
+        let followed = std::mem::take(&mut holding.followed);
+        for (owner, keys) in new_owners(state, queue, &holding.to, former, keys) {
+            holding.followed = holding.followed | keys;
+            missed.push((Arc::clone(&holding.to), owner, keys - followed));
         }
     }
+    state.federation.ownership.holdings.by_queue.insert(Arc::clone(&name), all);
     for (to, owner, keys) in missed.into_iter().filter(|(.., keys)| !keys.is_empty()) {
         add(storage, &name, &to, Target::Owner(owner), Given::Keys(keys));
     }

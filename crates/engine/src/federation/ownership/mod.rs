@@ -173,13 +173,14 @@ pub(crate) fn owner_of(state: &State, store: &Store, event: &StoredEvent) -> Own
     if relay_copies::is_withheld(state, store, event, owner) { Owner::Unsettled(WHOLE_QUEUE) } else { owner }
 }
 
-/// The keys whose later messages must stay behind a message. One that is not in memory may have any key.
+/// The keys whose later messages must stay behind a message: none if its owner does not select it, and all if it is not in memory.
 pub(crate) fn keys_behind(state: &State, store: &Store, event: &StoredEvent) -> KeySet {
     let Some(owners) = owners_of(store) else { return KeySet::default() };
     let message = state.bodies.get(event.body);
     match assigned_owner(state, store, event) {
         _ if message.is_none() => KeySet::all(),
         Owner::Any => KeySet::default(),
+        Owner::There(_) if replay::brokers_that_want(state, store.key, event).is_empty() => KeySet::default(),
         _ => owners.key_of(store.expect_queue(), message).into_iter().collect(),
     }
 }

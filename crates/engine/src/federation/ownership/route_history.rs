@@ -25,7 +25,6 @@ use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
-use postroad_model::compatibility::Behaviour;
 use postroad_model::id::{BrokerId, EventId, StoreKey};
 use postroad_network::ownership::{Assignment, GRACE_MS, KeySet, Peers, Votes, WHOLE_QUEUE};
 use postroad_record::{Record, StoredEvent};
@@ -338,10 +337,7 @@ pub(crate) fn recall_stranded(storage: &mut Storage, queue: StoreKey, id: EventI
             return true;
         }
         // A message that begins anew loses its place before those that its entry broker sends when it is back.
-        let always_waits = storage.state.compatibility.has(Behaviour::OrderWithoutClocks);
-        if key_of(&storage.state, queue, id)
-            .is_some_and(|key| always_waits || has_key(&storage.state, queue, key))
-        {
+        if key_of(&storage.state, queue, id).is_some() {
             entry_brokers::add_missing_name(storage, queue, home);
         }
         if recall::way_to_absent(&mut storage.state, queue, home).is_none() {
