@@ -38,9 +38,13 @@ impl Network {
         self.wide.entries.get(broker, &Key::Defined(name.clone())).is_some()
     }
 
-    /// A table for questions about routes alone, in which these links are up besides those that are up now.
+    /// A table for questions about routes alone, in which these links are up besides those that are up now. Between brokers that
+    /// are linked now, only the present links count: an end that was left over from a former link would never come up.
     #[must_use]
     pub fn with_links_up(&self, links: impl Iterator<Item = LastState>) -> Self {
+        let linked: BTreeSet<_> = self.links().map(|(from, _, link)| (from, link.to)).collect();
+        let is_linked = |one, other| linked.contains(&(one, other)) && linked.contains(&(other, one));
+        let links = links.filter(|it| !is_linked(it.from, it.link.to));
         let present = self.links().map(|(from, name, link)| LastState {
             from,
             name: name.clone(),
@@ -57,5 +61,36 @@ impl Network {
             entries.put(from, number + 1, Key::Role, Some(role.into()), 0);
         }
         all
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use postroad_model::definition::{DestinationPattern, LinkSettings};
+
+    const A: BrokerId = BrokerId([1; 16]);
+    const B: BrokerId = BrokerId([2; 16]);
+
+    fn ends(name: &str, settings: &LinkSettings) -> impl Iterator<Item = LastState> {
+        let end = |(from, to)| LastState {
+            from,
+            name: name.into(),
+            link: LinkState::new(to, settings),
+            is_of_leaf: false,
+        };
+        [(A, B), (B, A)].map(end).into_iter()
+    }
+
+    #[test]
+    fn a_former_link_is_no_route_beside_one_that_is_up() {
+        let has_route =
+            |mut network: Network| network.next_hop(B, &[], Some(&Key::Topic("t/x".into())), 0).is_some();
+        let (alone, open) = (Network::new(A, "a", 1), LinkSettings::default());
+        assert!(has_route(alone.with_links_up(ends("former", &open))));
+
+        let filtered = LinkSettings { exclude: vec![DestinationPattern::topic("t/x")], ..open.clone() };
+        let linked = alone.with_links_up(ends("present", &filtered));
+        assert!(!has_route(linked.with_links_up(ends("former", &open))));
     }
 }

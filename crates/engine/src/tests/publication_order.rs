@@ -24,7 +24,12 @@ fn blocked(net: &Network, broker: usize) -> usize {
 }
 
 /// The relay `b` loses publication 1 in a crash. Publication 2 reaches `c` while the entry broker `a` is cut off.
-fn with_gap(mut net: Network) -> Network {
+fn with_gap(net: Network) -> Network {
+    with_gap_after(net, "")
+}
+
+/// The same with a script that runs while `c` is cut off.
+fn with_gap_after(mut net: Network, script: &str) -> Network {
     play(&mut net, &format!("c: {SUBSCRIBE}\npass 2"));
     enable(&mut net.brokers[1], "c", false);
     play(&mut net, "a: publish topic://t/x 1{mem}\npass 2");
@@ -32,6 +37,7 @@ fn with_gap(mut net: Network) -> Network {
     net.cut();
     play(&mut net, "pass 6\na: publish topic://t/y 2");
     enable(&mut net.brokers[0], "b", false);
+    play(&mut net, script);
     enable(&mut net.brokers[1], "c", true);
     play(&mut net, "pass 3");
     net
@@ -215,4 +221,13 @@ fn a_held_publication_reaches_a_channel_that_has_left_the_topic_mode_meanwhile()
     play(&mut net, "pass 3\nc: channel t/y can_receive=true; stored t/y =");
     resolve(&mut net, 2, "b");
     play(&mut net, "pass 2\nc: stored t/y = 2");
+}
+
+#[test]
+fn a_publication_that_is_held_for_a_wildcard_is_resent_to_a_channel_that_has_left_the_topic_mode() {
+    let mut net = linked(LINE);
+    play(&mut net, "c: channel t/y; object t/y::S");
+    let mut net = with_gap_after(net, "c: channel t/y can_receive=true");
+    enable(&mut net.brokers[0], "b", true);
+    play(&mut net, "pass 20\nc: got S = 1 2; stored t/y = 2");
 }

@@ -63,7 +63,8 @@ pub(crate) fn is_marked(event: &StoredEvent, to: BrokerId) -> bool {
 /// Whether a channel that has left the topic mode still needs a marked publication. With a durable filter of the channel's name, the
 /// mark may stand for an MQTT session, which does not read the channel.
 pub(crate) fn is_owed(state: &State, channel: &Store, origin: Origin) -> bool {
-    !channel_mode::takes_publications(state, channel)
+    order::is_enabled(state)
+        && !channel_mode::takes_publications(state, channel)
         && channel_mode::may_be_open(state, channel)
         && !Switch::Receive.is_off(state, channel)
         && channel.channel().is_some_and(|it| it.readers.objects > 0)

@@ -129,6 +129,8 @@ struct Open {
     to: BrokerId,
     ids: Vec<EventId>,
     at: u64,
+    /// The version of the links for which the question has skipped publications.
+    version: u64,
 }
 
 /// How far the publications for one broker are settled.
@@ -462,7 +464,8 @@ fn ask(here: &mut Broker, broker: BrokerId) -> Option<()> {
         return None;
     }
     let (question, ids) = question_for(&mut here.storage.state, broker, queue, to)?;
-    let open = Open { number: question.number, conn, next, to, ids, at: now };
+    let version = known_links::version(&here.storage.state);
+    let open = Open { number: question.number, conn, next, to, ids, at: now, version };
     here.storage.state.federation.publications.receipts.all.get_mut(&broker)?.open = Some(open);
     let own = pass_question(&mut here.storage, question)?;
     hear_receipt(here, conn, own);
@@ -479,7 +482,7 @@ pub(crate) fn hear_receipt(here: &mut Broker, conn: ConnId, receipt: Receipt) {
         |open: &mut Open| (open.number, Some(open.next), open.to) == (receipt.number, peer, receipt.to);
     let mut all = here.storage.state.federation.publications.receipts.all.iter_mut();
     let asked = all.find_map(|(broker, progress)| Some((*broker, progress.open.take_if(is_its)?)));
-    let Some((broker, Open { ids, .. })) = asked else { return };
+    let Some((broker, Open { ids, version, .. })) = asked else { return };
     let state = &mut here.storage.state;
     let Some(&queue) = state.queues.get(role::kept_queue(broker).as_str()) else { return };
     let mut is_missing = vec![false; ids.len()];
@@ -490,7 +493,7 @@ pub(crate) fn hear_receipt(here: &mut Broker, conn: ConnId, receipt: Receipt) {
         |missing: bool| ids.iter().zip(&is_missing).filter(move |(_, is)| **is == missing).map(|(id, _)| *id);
     let (mut settled, mut missing): (Vec<EventId>, Vec<EventId>) =
         (those(false).collect(), those(true).collect());
-    let (lacking, version) = (missing.len(), known_links::version(state));
+    let lacking = missing.len();
     missing.retain(|id| {
         let topic = state.stores[queue].log.get(*id).and_then(|entry| topic_of(entry.event()).cloned());
         !topic.is_some_and(|topic| awaits_route(state, receipt.to, &topic))

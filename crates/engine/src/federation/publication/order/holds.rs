@@ -7,7 +7,7 @@ use crate::federation::flow::channel_wait::ChannelWait;
 use crate::federation::flow::parked;
 use crate::federation::publication::custody::AT_ONCE;
 use crate::federation::publication::origin_flags::Mark;
-use crate::federation::publication::{custody, late_subscribers, rebuilt_broker};
+use crate::federation::publication::{custody, late_subscribers, mode_change, rebuilt_broker};
 use crate::ingest::arrive::{Arrival, undecidable};
 use crate::ingest::event::Facts;
 use crate::ingest::{Body, Candidate, Source};
@@ -135,7 +135,7 @@ pub(crate) fn hold(
         }
         return None;
     }
-    if hold.is_some_and(|it| it.origins.contains(&origin)) {
+    if hold.is_some_and(|it| it.origins.contains(&origin) && !lacks_mark(state, it, event)) {
         return Some(Ok(()));
     }
     if let Some(full) = hold.filter(|it| is_behind && !is_resent && it.waiting.len() >= MAX_HELD) {
@@ -168,6 +168,15 @@ pub(crate) fn hold(
     let id = broker.store_event(queue, event.body, &facts, extra);
     holds(&mut broker.storage.state).get_mut(&stamp.entry)?.add(id, event);
     Some(Ok(()))
+}
+
+/// Whether a resent publication is marked for a channel here, and the copy that waits is not. Both must wait then.
+fn lacks_mark(state: &State, hold: &Hold, resent: &StoredEvent) -> bool {
+    let is_marked = |event: &StoredEvent| mode_change::is_marked(event, BrokerId(state.broker_id));
+    let Some(stamp) = stamp_of(resent).filter(|_| is_marked(resent)) else { return false };
+    let queue = state.queues.get(held_queue(hold.entry).as_str()).and_then(|key| state.store(*key));
+    let copies = hold.waiting.range((stamp.sequence, 0)..=(stamp.sequence, EventId::MAX));
+    !copies.filter_map(|(_, id)| queue?.log.get(*id)).any(|entry| is_marked(entry.event()))
 }
 
 /// Whether a publication waits here with the stamp of this entry broker. The floor of any other broker does not release it.
