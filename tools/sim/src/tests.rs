@@ -379,6 +379,12 @@ fn a_second_owner_gets_no_messages_before_those_of_the_first() {
     passes(network::run_branches, of_seed(3519, Plan { operations: 300, ..SHARING }));
 }
 
+/// A reply says that the messages have gone on, while an old entry still names their former owner.
+#[test]
+fn an_old_entry_of_the_former_owner_ends_no_holding() {
+    passes(network::run_branches, of_seed(10_500_503, Plan { operations: 300, narrow: true, ..SHARING }));
+}
+
 /// A dispatch is due when the second hub's answer arrives.
 #[test]
 fn a_leaf_reviews_the_owners_before_it_forwards() {

@@ -207,7 +207,10 @@ impl Account {
             Record::Stored { event, .. } => {
                 let transit = event.extra.as_ref().and_then(|extra| extra.transit.as_ref());
                 let path = transit.map_or(&[][..], |transit| &transit.path);
-                if path.iter().collect::<BTreeSet<_>>().len() < path.len() {
+                // A broker that has only relayed a resent publication may get it for its subscribers too.
+                let visits =
+                    if event.extra.as_ref().is_some_and(|extra| extra.interest_hops > 0) { 2 } else { 1 };
+                if path.iter().any(|broker| path.iter().filter(|it| *it == broker).count() > visits) {
                     return Err(Violation::new("path", format!("a message came through {path:?}")));
                 }
                 Ok(())

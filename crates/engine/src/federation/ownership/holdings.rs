@@ -530,10 +530,12 @@ pub(super) fn hear_reply(storage: &mut Storage, queue: &str, reply: &Question) {
     let is_meant = |it: &&mut Holding| it.asked.as_ref().is_some_and(|(_, it)| it.number == reply.number);
     let Some(holding) = all.find(is_meant) else { return };
     let Some((_, question)) = holding.asked.take() else { return };
-    // The neighbour may have passed messages on to an owner that is not yet known here.
+    // The neighbour may have passed messages on to an owner that is not yet known here. An old entry may still name the former one.
     let assignment =
         state.queues.get(queue).and_then(|it| state.stores[*it].expect_queue().routes.assignment());
-    let known = assignment.map(|it| it.remote_keys() | *it.own()).unwrap_or_default();
+    let owners = assignment.into_iter().flat_map(Assignment::remote_owners);
+    let others = owners.filter(|(owner, _)| holding.target != Target::Owner(*owner)).map(|(_, keys)| keys);
+    let known = KeySet::union(others.chain(assignment.map(|it| *it.own())));
     let untraced = (holding.unwatched & reply.on_trails) - known;
     let done = (question.keys & reply.keys) - holding.recent - untraced;
     holding.retry.note_reply(holding.pause);
