@@ -32,7 +32,7 @@ const MAYBE_SENT: u32 = 0x4000_0000;
 /// Set by the broker: two bits for the [`CopyMark`].
 const COPY_MARK: u32 = 0x3000_0000;
 
-/// What a message has to do with the copies that queues make (QU-24).
+/// The mark that tells whether a message is a copy, or has been copied by its queue (QU-24).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u32)]
 pub enum CopyMark {
