@@ -77,13 +77,12 @@ impl Tag {
     }
 }
 
-/// The number, the origin's event id and the order stamp's sequence number of a flow's latest message. From version 3 they cross as
-/// their differences from these, which mostly repeat. So they compress to nothing, and a stamp does not prevent the short form.
+/// The number and the origin's event id of a flow's latest message. From version 3 they cross as their differences from these, which
+/// mostly repeat, and so compress to nothing.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Counters {
     number: u64,
     event: u64,
-    sequence: u64,
 }
 
 impl Counters {
@@ -91,9 +90,6 @@ impl Counters {
     pub(crate) fn subtract(&mut self, number: &mut u64, carried: &mut Carried) {
         *number = number.wrapping_sub(std::mem::replace(&mut self.number, *number));
         if let Some(Origin { event, .. }) = &mut carried.origin {
-            let difference =
-                |sequence: u64| sequence.wrapping_sub(std::mem::replace(&mut self.sequence, sequence));
-            carried.provenance.convert_order_stamp(*event, difference);
             *event = event.wrapping_sub(std::mem::replace(&mut self.event, *event));
         }
     }
@@ -105,10 +101,6 @@ impl Counters {
         if let Some(Origin { event, .. }) = &mut carried.origin {
             self.event = self.event.wrapping_add(*event);
             *event = self.event;
-            carried.provenance.convert_order_stamp(*event, |difference| {
-                self.sequence = self.sequence.wrapping_add(difference);
-                self.sequence
-            });
         }
     }
 }

@@ -444,27 +444,23 @@ impl State {
 
     /// The facts that a joined event carries besides those of its message.
     fn joined_extra(&self, source: StoreKey, event: &StoredEvent, origin: Origin, hops: Hops) -> Extra {
-        let before = event.extra.as_deref().cloned().unwrap_or_default();
+        let none = Extra::default();
+        let before = event.extra.as_deref().unwrap_or(&none);
         let is_hidden = self.store(source).is_some_and(|store| store.is_hidden);
         let topic = before
             .topic
             .as_ref()
             .filter(|_| is_hidden)
-            .map(|topic| federation::onward_topic(self, topic, &before));
-        let mut origin_store = topic.as_deref().or_else(|| first_name(&before)).map(str::to_owned);
-        let mut provenance = before.provenance;
+            .map(|topic| federation::onward_topic(self, topic, before));
+        let mut origin_store = topic.as_deref().or_else(|| first_name(before)).map(str::to_owned);
+        let mut provenance = before.provenance.clone();
         let is_addressed = !provenance.is_joined();
         if let Some(store) = self.store(source) {
             if !store.is_queue() {
                 let topic = before.topic.as_ref().filter(|_| is_hidden).unwrap_or(&store.name);
                 provenance.add_subscription_markers(&federation::fill_markers(self, topic, store, event));
                 if !virtual_topic::rules(self).is_empty() {
-                    let none = Extra::default();
-                    provenance.add_fill_markers(virtual_topic::entry::marks_for(
-                        self,
-                        topic,
-                        event.extra.as_deref().unwrap_or(&none),
-                    ));
+                    provenance.add_fill_markers(virtual_topic::entry::marks_for(self, topic, before));
                 }
             }
             provenance.push_store(store.uid);
@@ -478,11 +474,15 @@ impl State {
             hops_left: hops.left,
             provenance,
             interest_hops: hops.by_interest,
-            publisher: before.publisher,
+            publisher: before.publisher.clone(),
             // The message has reached the place that it was sent to. What a join adds is no part of that.
-            transit: before.transit.map(|transit| without_destination(transit, is_addressed)),
+            transit: before.transit.clone().map(|transit| without_destination(transit, is_addressed)),
             report: before.report,
-            dead: before.dead.filter(|_| hops.by_interest > 0 && self.shares_dead_letters()),
+            dead: before
+                .dead
+                .as_ref()
+                .filter(|_| hops.by_interest > 0 && self.shares_dead_letters())
+                .cloned(),
             topic,
             ..Extra::default()
         }

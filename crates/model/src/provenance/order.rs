@@ -1,9 +1,11 @@
 //! The stamp by which a broker detects that an earlier publication is missing (docs/adr/0016-publication-order.md).
 //!
 //! Each entry has a tag of 4 bytes, a digest of 4 bytes and a number. The head comes first, and one entry for each filter follows.
+//! Numbers are distances from the event id of the publication's origin. So consecutive publications have equal stamps, which links
+//! omit and pages store once.
 
 use super::{Entry, Provenance};
-use crate::id::{BrokerId, EventId, Origin, StoreUid, hash_of};
+use crate::id::{BrokerId, Origin, StoreUid, hash_of};
 
 type Tag = [u8; 4];
 
@@ -88,22 +90,22 @@ pub(super) fn is_tagged(entry: &Entry) -> bool {
 
 /// The order of publications.
 impl Provenance {
-    /// The stamp of a publication that its entry broker keeps for durable subscribers.
+    /// The stamp of a publication with the origin `own`, if its entry broker keeps it for durable subscribers.
     #[must_use]
     #[inline]
-    pub fn order_stamp(&self) -> Option<OrderStamp> {
-        let (_, entry, sequence) = decode(self.0.iter().find(|entry| entry.starts_with(&HEAD))?);
-        Some(OrderStamp { entry, sequence })
+    pub fn order_stamp(&self, own: Origin) -> Option<OrderStamp> {
+        let (_, entry, distance) = decode(self.0.iter().find(|entry| entry.starts_with(&HEAD))?);
+        Some(OrderStamp { entry, sequence: own.event.wrapping_add(distance) })
     }
 
-    /// The stamp's filters with their predecessors. `own` is the store of the publication's origin.
-    pub fn predecessors(&self, own: StoreUid) -> impl Iterator<Item = (Digest, Previous)> {
+    /// The stamp's filters with their predecessors.
+    pub fn predecessors(&self, own: Origin) -> impl Iterator<Item = (Digest, Previous)> {
         self.0.windows(2).filter_map(move |pair| {
             let (tag, filter, event) = decode(&pair[1]);
             let previous = match tag {
                 FIRST => Previous::None,
                 UNKNOWN => Previous::Unknown,
-                SAME_STORE => Previous::Publication(Origin { store: own, event }),
+                SAME_STORE => Previous::Publication(Origin { event: own.event.wrapping_sub(event), ..own }),
                 OTHER_STORE => {
                     Previous::Publication(Origin { store: StoreUid(pair[0].map(|byte| !byte)), event })
                 }
@@ -114,15 +116,17 @@ impl Provenance {
     }
 
     /// Replaces the stamp.
-    pub fn set_order_stamp(&mut self, stamp: OrderStamp, own: StoreUid, predecessors: &[(Digest, Previous)]) {
+    pub fn set_order_stamp(&mut self, stamp: OrderStamp, own: Origin, predecessors: &[(Digest, Previous)]) {
         self.remove_order_stamp();
         let (is_protected, others) = (self.subscription_markers_len() > 0, self.0.len());
-        self.0.push(encode(HEAD, stamp.entry, stamp.sequence));
+        self.0.push(encode(HEAD, stamp.entry, stamp.sequence.wrapping_sub(own.event)));
         for &(filter, previous) in predecessors {
             let (tag, event) = match previous {
                 Previous::None => (FIRST, 0),
                 Previous::Unknown => (UNKNOWN, 0),
-                Previous::Publication(origin) if origin.store == own => (SAME_STORE, origin.event),
+                Previous::Publication(origin) if origin.store == own.store => {
+                    (SAME_STORE, own.event.wrapping_sub(origin.event))
+                }
                 Previous::Publication(origin) => {
                     self.0.push(origin.store.0.map(|byte| !byte));
                     (OTHER_STORE, origin.event)
@@ -148,19 +152,6 @@ impl Provenance {
     pub fn is_for_channel(&self, broker: BrokerId) -> bool {
         let mut marks = self.0.iter().filter(|entry| entry.starts_with(&FOR_CHANNEL));
         marks.any(|entry| decode(entry).1 == Digest::of_broker(broker))
-    }
-
-    /// Converts the stamp's numbers to or from the form in which a link carries them. `sequence` converts the sequence number.
-    /// A predecessor in the publication's own origin store becomes its distance from `own`, and a distance a predecessor again.
-    #[inline]
-    pub fn convert_order_stamp(&mut self, own: EventId, mut sequence: impl FnMut(u64) -> u64) {
-        for entry in self.0.iter_mut().filter(|entry| entry[0] == HEAD[0]) {
-            match decode(entry) {
-                (HEAD, broker, number) => *entry = encode(HEAD, broker, sequence(number)),
-                (SAME_STORE, filter, event) => *entry = encode(SAME_STORE, filter, own.wrapping_sub(event)),
-                _ => {}
-            }
-        }
     }
 
     /// Removes the stamp, if there is one.

@@ -143,18 +143,32 @@ fn an_order_stamp_reads_back_outlasts_long_routes_and_is_replaced_whole() {
     let all = [Previous::None, Previous::Unknown, earlier[0], earlier[1]];
     let predecessors: Vec<_> = ["a", "b", "c", "d"].map(Digest::of_filter).into_iter().zip(all).collect();
     let stamp = OrderStamp { entry: Digest::of_broker(BrokerId([3; 16])), sequence: 9 };
-    let mut provenance = Provenance::of_store(own);
-    provenance.set_order_stamp(OrderStamp { sequence: 1, ..stamp }, own, &predecessors[3..]);
+    let (mut provenance, origin) = (Provenance::of_store(own), Origin { store: own, event: 20 });
+    provenance.set_order_stamp(OrderStamp { sequence: 1, ..stamp }, origin, &predecessors[3..]);
     assert_eq!(provenance.entry_count(), 4);
     provenance.remove_order_stamp();
     assert_eq!(provenance, Provenance::of_store(own));
-    provenance.set_order_stamp(stamp, own, &predecessors);
+    provenance.set_order_stamp(stamp, origin, &predecessors);
     provenance.remove_order_stamp();
     assert_eq!(provenance, Provenance::of_store(own));
-    provenance.set_order_stamp(stamp, own, &predecessors);
+    provenance.set_order_stamp(stamp, origin, &predecessors);
     (0..100).for_each(|_| provenance.push_store(own));
     provenance.forget_oldest_stores();
-    assert_eq!(provenance.order_stamp(), Some(stamp));
-    assert_eq!(provenance.predecessors(own).collect::<Vec<_>>(), predecessors);
+    assert_eq!(provenance.order_stamp(origin), Some(stamp));
+    assert_eq!(provenance.predecessors(origin).collect::<Vec<_>>(), predecessors);
     assert!(!provenance.has_passed(|store| store == other));
+}
+
+#[test]
+fn consecutive_publications_have_equal_order_stamps() {
+    use super::{Digest, OrderStamp, Previous};
+    let stamped = |event| {
+        let own = Origin { store: StoreUid([1; 16]), event };
+        let previous = Previous::Publication(Origin { event: event - 1, ..own });
+        let stamp = OrderStamp { entry: Digest::of_broker(BrokerId([3; 16])), sequence: event + 100 };
+        let mut provenance = Provenance::default();
+        provenance.set_order_stamp(stamp, own, &[(Digest::of_filter("a"), previous)]);
+        provenance
+    };
+    assert_eq!(stamped(5), stamped(6));
 }

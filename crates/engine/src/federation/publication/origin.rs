@@ -82,8 +82,8 @@ pub(crate) fn published_here(
         .as_ref()
         .filter(|extra| state.fanout.log == Some(target) && extra.provenance.is_joined())?;
     let (origin, topic, name) = (extra.origin?, extra.topic.as_ref()?, extra.origin_store.as_ref()?);
-    let (own, channel) =
-        (extra.provenance.origin_before_renaming(origin, name)?, state.store(*state.channels.get(topic)?)?);
+    let channel = state.store(*state.channels.get(topic)?)?;
+    let own = extra.provenance.origin_before_renaming(origin, name)?;
     let has_event = channel.was_identity(own.store) || channel.origins.judge(own) == Verdict::Duplicate;
     let goes_on = || {
         let joins = state.stores[target].joins_out.iter().filter_map(|join| state.joins.get(join));

@@ -494,9 +494,12 @@ pub(crate) fn hear_receipt(here: &mut Broker, conn: ConnId, receipt: Receipt) {
     let (mut settled, mut missing): (Vec<EventId>, Vec<EventId>) =
         (those(false).collect(), those(true).collect());
     let lacking = missing.len();
+    let mut waits = BTreeMap::new();
     missing.retain(|id| {
         let topic = state.stores[queue].log.get(*id).and_then(|entry| topic_of(entry.event()).cloned());
-        !topic.is_some_and(|topic| awaits_route(state, receipt.to, &topic))
+        !topic.is_some_and(|topic| {
+            *waits.entry(topic).or_insert_with_key(|it| awaits_route(state, receipt.to, it))
+        })
     });
     let Some(progress) = state.federation.publications.receipts.all.get_mut(&broker) else { return };
     if let Some(&last) = ids.last().filter(|_| lacking > 0 && missing.is_empty()) {

@@ -107,8 +107,7 @@ fn has_taken(state: &State, store: StoreKey, origin: Origin) -> bool {
 fn has_predecessors(state: &State, store: StoreKey, event: &StoredEvent) -> Option<bool> {
     let extra = event.extra.as_ref()?;
     let local = &state.federation.publications.local;
-    let own =
-        extra.provenance.predecessors(extra.origin?.store).filter(|(filter, _)| local.is_durable(*filter));
+    let own = extra.provenance.predecessors(extra.origin?).filter(|(filter, _)| local.is_durable(*filter));
     let has_arrived = |(_, previous)| match previous {
         Previous::None => true,
         Previous::Unknown => false,

@@ -13,7 +13,7 @@ use crate::state::State;
 use postroad_model::compatibility::Behaviour;
 use postroad_model::id::BrokerId;
 use postroad_model::provenance::{Digest, OrderStamp};
-use postroad_record::StoredEvent;
+use postroad_record::{Extra, StoredEvent};
 
 /// This broker's parts as an entry broker and as a receiver.
 #[derive(Debug, Default)]
@@ -32,7 +32,11 @@ fn own_digest(state: &State) -> Digest {
 }
 
 fn stamp_of(event: &StoredEvent) -> Option<OrderStamp> {
-    event.extra.as_ref()?.provenance.order_stamp()
+    stamp_in(event.extra.as_ref()?)
+}
+
+fn stamp_in(extra: &Extra) -> Option<OrderStamp> {
+    extra.provenance.order_stamp(extra.origin?)
 }
 
 /// Whether another broker has stamped a publication.

@@ -59,7 +59,8 @@ impl Arriving {
     #[inline]
     pub(crate) fn of(state: &State, carried: &Carried) -> Option<Self> {
         let to = custody::repeated_for(carried.transit.as_ref()?)?;
-        let resend = Resend { origin: carried.origin?, entry: carried.provenance.order_stamp()?.entry, to };
+        let origin = carried.origin?;
+        let resend = Resend { origin, entry: carried.provenance.order_stamp(origin)?.entry, to };
         Some(Self { resend, last_kept: last_kept(state, to) })
     }
 

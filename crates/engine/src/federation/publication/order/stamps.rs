@@ -3,7 +3,7 @@
 //! Predecessors are found when a publication is stored in `$topics`, whose event id is its sequence number. They are only in memory.
 //! The joins write them into their copies, so the copies of local subscribers have no stamp.
 
-use super::{is_enabled, own_digest, own_sequence};
+use super::{is_enabled, own_digest, own_sequence, stamp_in};
 use crate::broker::Broker;
 use crate::federation::publication::{custody, duplicates, mode_change, origin};
 use crate::state::State;
@@ -71,7 +71,7 @@ fn entering_topic(state: &State, extra: &Extra) -> Option<Arc<str>> {
         return None;
     }
     // A broker that has just started takes itself for the entry broker until it knows its peers.
-    let is_stamped = extra.interest_hops > 0 && extra.provenance.order_stamp().is_some();
+    let is_stamped = extra.interest_hops > 0 && stamp_in(extra).is_some();
     let topic = extra.topic.as_ref().filter(|_| !is_stamped && !state.federation.is_leaf())?;
     (custody::is_entry_broker(state, extra) && settings::goes_abroad(state, topic))
         .then(|| origin::onward_topic(state, topic, extra))
@@ -123,13 +123,16 @@ pub(crate) fn stamp_copy(
     let stamps = &state.federation.publications.order.stamps;
     let stamp = || OrderStamp { entry: own_digest(state), sequence: event.id };
     if let Ok(at) = stamps.recent.binary_search_by_key(&event.id, |(id, _)| *id) {
-        copy.set_order_stamp(stamp(), origin.store, &stamps.recent[at].1);
+        copy.set_order_stamp(stamp(), origin, &stamps.recent[at].1);
     } else if let Some(topic) = entering_topic(state, extra) {
         let unknown: Predecessors =
             stamps.filters.matching(&topic).map(|it| (it, Previous::Unknown)).collect();
         if !unknown.is_empty() {
-            copy.set_order_stamp(stamp(), origin.store, &unknown);
+            copy.set_order_stamp(stamp(), origin, &unknown);
         }
+    } else if extra.origin.is_none() {
+        // The stamp's numbers refer to an origin that the event has lost.
+        copy.remove_order_stamp();
     }
 }
 
@@ -150,7 +153,7 @@ pub(crate) fn keep_unstored(broker: &mut Broker, event: &StoredEvent) {
             state.federation.publications.order.stamps.advance(&topic, source, origin, sequence);
         copy.provenance.set_order_stamp(
             OrderStamp { entry: own_digest(state), sequence },
-            origin.store,
+            origin,
             &predecessors,
         );
     }
