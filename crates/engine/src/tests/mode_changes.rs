@@ -16,8 +16,7 @@ fn subscribed() -> Network {
 /// The publications 1 and 2 wait at `a` for the named object `t::S` at `b`.
 fn with_backlog() -> Network {
     let mut net = subscribed();
-    net.barred = Some([0, 1]);
-    net.cut_at(&[0, 1]);
+    cut_link(&mut net);
     play(&mut net, "a: publish t 1 2\npass 3");
     net
 }
@@ -86,12 +85,39 @@ fn subscribers_elsewhere_and_wildcards_do_not_open_a_routed_channel() {
 #[test]
 fn the_channel_of_a_hub_gets_the_backlog_of_its_leaf() {
     for change in ["b: channel t can_send=true\na: channel t can_receive=true", "b: join t->t@a"] {
-        let mut net = Network::with_leaves(&["a", "b"], 1);
-        net.link(1, "a", 0, LinkSettings::default());
-        play(&mut net, "ab: channel t\na: object t::S; consume S t::S credit=99\npass 3");
+        let mut net = hub_and_leaf();
         net.stalled = Some(1);
         play(&mut net, &format!("b: publish t 1 2\n{change}\npass 3\nb: publish t 3\npass 3"));
         net.stalled = None;
         play(&mut net, "pass 20\na: got S = 1 2 3");
+    }
+}
+
+/// The hub `a` and its leaf `b`, with a named object `t::S` at the hub.
+fn hub_and_leaf() -> Network {
+    let mut net = Network::with_leaves(&["a", "b"], 1);
+    net.link(1, "a", 0, LinkSettings::default());
+    play(&mut net, "ab: channel t\na: object t::S; consume S t::S credit=99\npass 3");
+    net
+}
+
+/// Cuts the link between `a` and `b` until `net.barred` is reset.
+fn cut_link(net: &mut Network) {
+    net.barred = Some([0, 1]);
+    net.cut_at(&[0, 1]);
+}
+
+#[test]
+fn the_channel_of_a_hub_gets_the_backlog_of_its_leaf_although_the_summary_is_shortened() {
+    for restart in ["wait 0", "restart checkpoint"] {
+        let mut net = hub_and_leaf();
+        for n in 0..70 {
+            play(&mut net, &format!("a: consume W{n} topic://other{n}/# durable=W{n}"));
+        }
+        play(&mut net, "pass 9");
+        cut_link(&mut net);
+        play(&mut net, &format!("b: {restart}; publish t 1 2\na: channel t can_receive=true\npass 3"));
+        net.barred = None;
+        play(&mut net, "pass 20\na: got S = 1 2\nb: publish t 3\npass 9\na: got S =");
     }
 }

@@ -1,6 +1,7 @@
 //! The topic filters that a hub tells its leaves (NET-1504). They cover all subscriptions of the network, and are few.
 
 use crate::federation::publication::subscription::follow::are_all_there;
+use crate::federation::publication::{channel_mode, order};
 use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;
@@ -62,7 +63,8 @@ pub(crate) fn update(storage: &mut Storage, has_moved: bool) {
                 .map(|it| (it, true));
             let told = network.all_demand().filter(|(key, ..)| matches!(key, Key::Topic(_)));
             let filters: Vec<_> = told.map(|(key, _, it)| (key.name(), it.durable)).chain(stored).collect();
-            let (topics, count) = (summarise(&filters), filters.len());
+            let (mut topics, count) = (summarise(&filters), filters.len());
+            topics.extend(subscribed_channels(state).take(MAX_FILTERS).map(|name| (name.into(), true)));
             let not_before = state.now.mono + (count / FILTERS_PER_MS) as u64;
             state.federation.publications.remote.summary =
                 Schedule { is_due: false, not_before, rosters: rosters.changes };
@@ -76,6 +78,15 @@ pub(crate) fn update(storage: &mut Storage, has_moved: bool) {
     if let Some(network) = &mut state.federation.routing.network {
         network.set_summary(Summary { topics, own, is_whole });
     }
+}
+
+/// The defined channels here that have durable subscribers. A leaf needs their exact names to mark its backlog (INT-18).
+fn subscribed_channels(state: &State) -> impl Iterator<Item = &str> {
+    let local = &state.federation.publications.local;
+    local.durable_names().map(String::as_str).filter(|name| {
+        let channel = state.channels.get(&local.inward(name)).and_then(|key| state.store(*key));
+        channel.is_some_and(|it| channel_mode::may_be_open(state, it) && order::is_enabled(state))
+    })
 }
 
 /// Filters that cover these, each with whether it covers a durable one.
