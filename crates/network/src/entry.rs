@@ -234,6 +234,7 @@ pub struct Wanted {
     /// Whether one of them is a durable subscription, which needs messages while it is offline. For queues: whether they are exclusive.
     pub durable: bool,
     /// For channels: whether `can_receive` is set. For queue wildcards: whether a consumer may receive all that match.
+    /// For topics: false if a channel has this name and takes no publications.
     pub can_receive: bool,
     /// For queues: the joins and subscriptions that fill it, sorted. This crate does not interpret their names.
     pub copies: Box<[Name]>,

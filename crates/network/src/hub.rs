@@ -24,6 +24,8 @@ pub struct Summary {
     pub topics: BTreeMap<Name, bool>,
     /// Those of them that cover a durable subscription at this broker.
     pub own: BTreeSet<Name>,
+    /// Those of them that name a channel at this broker which takes no publications.
+    pub closed: BTreeSet<Name>,
     /// Whether every broker of the network is reachable, so that a missing entry means something.
     pub is_whole: bool,
 }
@@ -211,7 +213,8 @@ impl Hub {
                 view.extend(confidential);
                 index.narrow(entries, leaf, &mut view);
                 view.extend(summary.topics.iter().map(|(filter, durable)| {
-                    let wanted = Wanted::of_summary(*durable, summary.own.contains(filter));
+                    let wanted = Wanted::of_summary(*durable, summary.own.contains(filter))
+                        .with_can_receive(!summary.closed.contains(filter));
                     ((own, Key::Topic(filter.clone())), Value::Wanted(wanted))
                 }));
                 let last = View { seen, is_whole: summary.is_whole, leaves, ..View::default() };

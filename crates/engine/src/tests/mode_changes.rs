@@ -4,6 +4,7 @@ use super::leaves::two_hubs;
 use super::meaning::{linked, play};
 use super::network::Network;
 use super::rerouting::stop;
+use super::sessions::keep;
 use postroad_model::definition::LinkSettings;
 use postroad_testkit::proves;
 
@@ -119,5 +120,29 @@ fn the_channel_of_a_hub_gets_the_backlog_of_its_leaf_although_the_summary_is_sho
         play(&mut net, &format!("b: {restart}; publish t 1 2\na: channel t can_receive=true\npass 3"));
         net.barred = None;
         play(&mut net, "pass 20\na: got S = 1 2\nb: publish t 3\npass 9\na: got S =");
+    }
+}
+
+#[test]
+fn an_mqtt_session_with_the_channels_name_neither_loses_the_backlog_nor_opens_the_channel() {
+    for (mut net, from, at) in [(subscribed(), 'a', 'b'), (hub_and_leaf(), 'b', 'a')] {
+        keep(&mut net.brokers[usize::from(at == 'b')], "M", "t");
+        play(&mut net, "pass 3");
+        cut_link(&mut net);
+        play(&mut net, &format!("{from}: publish t 1 2\n{at}: channel t can_receive=true\npass 3"));
+        net.barred = None;
+        play(&mut net, &format!("pass 20\n{at}: got S = 1 2\n{from}: publish t 3\npass 9\n{at}: got S ="));
+
+        // The publisher's broker remembers the mode while the subscriber's is unreachable.
+        cut_link(&mut net);
+        play(&mut net, &format!("{from}: restart checkpoint\npass 3\n{from}: publish t 4"));
+        net.barred = None;
+        play(&mut net, &format!("pass 20\n{at}: got S =; close S; delete t cascade force"));
+        play(&mut net, &format!("{at}: channel t; object t::T; consume T t::T credit=99\npass 3"));
+
+        cut_link(&mut net);
+        play(&mut net, &format!("{from}: publish t 5\n{at}: channel t can_receive=true\npass 3"));
+        net.barred = None;
+        play(&mut net, &format!("pass 20\n{at}: got T = 5"));
     }
 }

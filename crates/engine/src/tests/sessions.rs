@@ -12,7 +12,7 @@ fn ask(broker: &mut Broker, conn: ConnId, ask: SessionRequest) {
 }
 
 /// A lasting session remembers the filter of a group. Its adapter attaches a consumer then.
-fn keep(broker: &mut Broker, client: &str, filter: &str) -> ConnId {
+pub(super) fn keep(broker: &mut Broker, client: &str, filter: &str) -> ConnId {
     let (conn, options) = (broker.open_session(client, 3_600), FilterOptions::default());
     let subscription = Subscription { filter: filter.into(), options, retained: false, only_if_new: false };
     ask(broker, conn, SessionRequest::Subscribe { id: 1, subscriptions: vec![subscription] });

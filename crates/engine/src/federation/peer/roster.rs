@@ -6,6 +6,7 @@
 use crate::federation::Federation;
 use crate::federation::flow::sender;
 use crate::federation::ownership::lost_relay;
+use crate::federation::publication::mode_change;
 use crate::federation::publication::rebuilt_hub;
 use crate::federation::publication::{custody, remote_subscribers};
 use crate::state::State;
@@ -382,7 +383,8 @@ pub(crate) fn follow_rosters(storage: &mut Storage, filter: &Arc<str>) -> bool {
         return true;
     };
     let durable = network.wanting(&key).into_iter().filter(|demand| demand.wanted.durable);
-    let durable: BTreeSet<BrokerId> = durable.map(|demand| demand.broker).collect();
+    let modes: Vec<_> = durable.map(|demand| (demand.broker, !demand.wanted.can_receive)).collect();
+    let durable: BTreeSet<BrokerId> = modes.iter().map(|(broker, _)| *broker).collect();
     let holders = federation.peers.rosters.holders.get(filter).cloned().unwrap_or_default();
     let mut new: Vec<BrokerId> = durable.difference(&holders).copied().collect();
     new.retain(|id| network.next_hop(*id, &[], Some(&key), 0).is_some());
@@ -392,6 +394,9 @@ pub(crate) fn follow_rosters(storage: &mut Storage, filter: &Arc<str>) -> bool {
     // A broker that was set up anew takes the filter over.
     let is_taken_over = |id: &&BrokerId| federation.heir_of(**id).is_some_and(|heir| durable.contains(&heir));
     ended.extend(holders.iter().filter(is_taken_over));
+    for (broker, is_closed) in modes {
+        mode_change::note_closed(storage, broker, filter, is_closed);
+    }
     if storage.state.runtime.disk.is_full {
         return new.is_empty() && ended.is_empty() && unsure.is_empty();
     }
@@ -440,6 +445,7 @@ pub(crate) fn keep_filter(storage: &mut Storage, broker: BrokerId, filter: &str)
 
 pub(crate) fn end_filter(storage: &mut Storage, broker: BrokerId, filter: &str) {
     storage.record(Record::FilterKept { broker, filter: filter.to_owned(), kept: false }, true);
+    mode_change::note_closed(storage, broker, filter, false);
 }
 
 impl Rosters {

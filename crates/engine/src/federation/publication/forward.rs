@@ -9,7 +9,7 @@ use crate::channel::switch_off::Switch;
 use crate::federation::peer::connection::Link;
 use crate::federation::peer::filters;
 use crate::federation::publication::subscription::stand_in;
-use crate::federation::publication::{channel_mode, custody, duplicates, remote_subscribers};
+use crate::federation::publication::{channel_mode, custody, duplicates, mode_change, remote_subscribers};
 use crate::federation::routing::channel_switches;
 use crate::join::Join;
 use crate::scheduler::Task;
@@ -89,11 +89,6 @@ impl LocalInterest {
         self.subscriptions.contains_key(filter)
     }
 
-    /// Whether a durable one has.
-    pub(crate) fn has_durable_filter(&self, filter: &str) -> bool {
-        self.subscriptions.get(filter).is_some_and(|(_, durable)| *durable > 0)
-    }
-
     /// The filters that have had durable subscriptions here since before a monotonic time, or since the start.
     pub(crate) fn durable_before(&self, time: u64) -> impl Iterator<Item = &Arc<str>> {
         let durable =
@@ -168,7 +163,7 @@ impl LocalInterest {
     }
 
     /// The interest that others are told under a name.
-    fn wanted(&mut self, name: &str) -> Option<Value> {
+    fn wanted(&mut self, name: &str, is_closed: bool) -> Option<Value> {
         self.durable_digests.remove(&Digest::of_filter(name));
         let filters = self.names.get(name).filter(|filters| !filters.is_empty());
         let Some(filters) = filters else {
@@ -177,6 +172,7 @@ impl LocalInterest {
         };
         let mut wanted = Wanted::new(u32::try_from(filters.len()).unwrap_or(u32::MAX), []);
         wanted.durable = filters.values().any(|durable| *durable);
+        wanted.can_receive = !(wanted.durable && is_closed);
         self.durable_digests.extend(wanted.durable.then(|| Digest::of_filter(name)));
         Some(Value::Wanted(wanted))
     }
@@ -187,10 +183,14 @@ pub(crate) fn tell_topics(broker: &mut Broker) {
     let now = broker.storage.state.now.mono;
     for filter in std::mem::take(&mut broker.storage.state.federation.publications.local.due) {
         let wanted = wants_from_abroad(&broker.storage.state, &filter);
-        let State { federation, .. } = &mut broker.storage.state;
-        let Some(network) = federation.routing.network.as_mut() else { return };
-        for name in federation.publications.local.tell(&filter, wanted) {
-            let value = federation.publications.local.wanted(&name);
+        let state = &mut broker.storage.state;
+        if state.federation.routing.network.is_none() {
+            return;
+        }
+        for name in state.federation.publications.local.tell(&filter, wanted) {
+            let is_closed = mode_change::is_closed(state, &name);
+            let value = state.federation.publications.local.wanted(&name, is_closed);
+            let Some(network) = state.federation.routing.network.as_mut() else { return };
             network.set(Key::Topic(name.into()), value, now);
         }
     }

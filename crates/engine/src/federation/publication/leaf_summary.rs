@@ -1,7 +1,7 @@
 //! The topic filters that a hub tells its leaves (NET-1504). They cover all subscriptions of the network, and are few.
 
 use crate::federation::publication::subscription::follow::are_all_there;
-use crate::federation::publication::{channel_mode, order};
+use crate::federation::publication::{channel_mode, mode_change, order};
 use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;
@@ -75,8 +75,9 @@ pub(crate) fn update(storage: &mut Storage, has_moved: bool) {
         }
     };
     let is_whole = are_all_there(state);
+    let closed = topics.keys().filter(|name| mode_change::is_closed(state, name)).cloned().collect();
     if let Some(network) = &mut state.federation.routing.network {
-        network.set_summary(Summary { topics, own, is_whole });
+        network.set_summary(Summary { topics, own, closed, is_whole });
     }
 }
 

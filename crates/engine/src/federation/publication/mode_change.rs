@@ -3,12 +3,14 @@
 //! The channel's named objects are owed those that entered the network before the change. The receiver can't tell them from later
 //! ones, which it may still get for wildcards or for other brokers. So the entry broker marks each copy that it keeps for a subscriber
 //! of exactly its topic. It resends a marked copy that the channel lacks, and its own joins to that channel wait meanwhile.
+//! An MQTT session can keep that filter alive after the change. Its broker then announces the channel as closed, which ends the marks.
 
 use crate::channel::switch_off::Switch;
 use crate::federation::flow::joins;
 use crate::federation::publication::{channel_mode, custody, order, rebuilt_hub};
 use crate::message::transit::topic_of;
 use crate::state::State;
+use crate::storage::Storage;
 use crate::store::Store;
 use crate::store::origins::Verdict;
 use crate::store::role::kept_queue;
@@ -51,7 +53,10 @@ pub(crate) fn mark_copy(state: &State, to: BrokerId, copy: &mut Extra) {
         channel_mode::routed_entry(state, &state.federation.publications.local.inward(topic)).is_some()
             && state.federation.peers.lead_to(&roster.name)
     };
-    if is_subscribed && order::is_enabled(state) && !is_routed() {
+    let is_closed = || {
+        !state.facts.hub_filters.is_empty() && rebuilt_hub::is_own_filter(state, to, &closed_filter(topic))
+    };
+    if is_subscribed && order::is_enabled(state) && !is_routed() && !is_closed() {
         copy.provenance.set_for_channel(to);
     }
 }
@@ -60,15 +65,29 @@ pub(crate) fn is_marked(event: &StoredEvent, to: BrokerId) -> bool {
     event.extra.as_ref().is_some_and(|extra| extra.provenance.is_for_channel(to))
 }
 
-/// Whether a channel that has left the topic mode still needs a marked publication. With a durable filter of the channel's name, the
-/// mark may stand for an MQTT session, which does not read the channel.
+/// Whether a channel here has this name in the network, and takes no publications.
+pub(crate) fn is_closed(state: &State, name: &str) -> bool {
+    let channel = state.channels.get(&state.federation.publications.local.inward(name));
+    channel.is_some_and(|key| !channel_mode::takes_publications(state, &state.stores[*key]))
+}
+
+/// Stores whether a broker has announced the channel of a filter as closed. That must hold while the broker is unreachable.
+pub(crate) fn note_closed(storage: &mut Storage, broker: BrokerId, filter: &str, is_closed: bool) {
+    let is_closed = is_closed && order::is_enabled(&storage.state);
+    rebuilt_hub::set_own_filter(storage, broker, &closed_filter(filter), is_closed);
+}
+
+fn closed_filter(filter: &str) -> String {
+    format!("$closed/{filter}")
+}
+
+/// Whether a channel that has left the topic mode still needs a marked publication.
 pub(crate) fn is_owed(state: &State, channel: &Store, origin: Origin) -> bool {
     order::is_enabled(state)
         && !channel_mode::takes_publications(state, channel)
         && channel_mode::may_be_open(state, channel)
         && !Switch::Receive.is_off(state, channel)
         && channel.channel().is_some_and(|it| it.readers.objects > 0)
-        && !state.federation.publications.local.has_durable_filter(&channel.name)
         && channel.origins.judge(origin) == Verdict::New
 }
 
