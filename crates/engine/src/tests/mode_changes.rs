@@ -5,6 +5,7 @@ use super::meaning::{linked, play};
 use super::network::Network;
 use super::rerouting::stop;
 use super::sessions::keep;
+use super::topic_filters::excluding;
 use postroad_model::definition::LinkSettings;
 use postroad_testkit::proves;
 
@@ -145,4 +146,16 @@ fn an_mqtt_session_with_the_channels_name_neither_loses_the_backlog_nor_opens_th
         net.barred = None;
         play(&mut net, &format!("pass 20\n{at}: got T = 5"));
     }
+}
+
+#[test]
+fn the_backlog_arrives_if_its_route_is_not_that_of_the_receipts() {
+    let mut net = subscribed();
+    net.link(0, "c", 2, LinkSettings::default());
+    net.link(0, "b", 1, excluding("t"));
+    play(&mut net, "b: consume W topic://# durable=W credit=99\npass 20");
+    net.stalled = Some(0);
+    play(&mut net, "a: publish t 1 2\nb: channel t can_receive=true");
+    net.stalled = None;
+    play(&mut net, "pass 40\nb: got W = 1 2; got S = 1 2\na: publish t 3\npass 9\nb: got W = 3; got S =");
 }

@@ -57,8 +57,9 @@ pub(crate) struct Question {
     /// The places in `topics` of those that can't reach the broker.
     barred: BTreeSet<usize>,
     /// The places in `topics` of those whose publications have the mark of `mode_change`. A topic may be there with and without.
-    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
-    named: BTreeSet<usize>,
+    /// Its name moves here where its route differs. That discloses nothing: it is a filter that the receiver has announced.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    named: BTreeMap<usize, String>,
     stores: Vec<StoreUid>,
     /// The publications: the places of their topic and of their origin store, the first event id there, and how many follow in a row.
     runs: Vec<(usize, usize, EventId, u16)>,
@@ -237,19 +238,17 @@ impl Question {
     }
 
     /// The receipt, by what `lacks` says of each publication that is not barred.
-    fn receipt(self, blind: bool, arrival: impl Fn(&str, bool, Origin) -> Arrival) -> Receipt {
+    fn receipt(self, blind: bool, arrival: impl Fn(&str, Option<&String>, Origin) -> Arrival) -> Receipt {
         let (mut missing, mut barred) = (Vec::new(), Vec::new());
         for (at, publication) in self.publications().enumerate() {
             let runs: &mut Vec<(usize, usize)> = match publication {
                 Some((topic, _)) if self.barred.contains(&topic) => &mut barred,
                 Some(_) if self.resent.as_ref().is_some_and(|it| it.ended.contains(&at)) => continue,
-                Some((topic, origin)) => {
-                    match arrival(&self.topics[topic], self.named.contains(&topic), origin) {
-                        Arrival::Lacking => &mut missing,
-                        Arrival::Earlier if self.redirected.contains(&at) => &mut barred,
-                        Arrival::Earlier | Arrival::Repeated => continue,
-                    }
-                }
+                Some((topic, origin)) => match arrival(&self.topics[topic], self.named.get(&topic), origin) {
+                    Arrival::Lacking => &mut missing,
+                    Arrival::Earlier if self.redirected.contains(&at) => &mut barred,
+                    Arrival::Earlier | Arrival::Repeated => continue,
+                },
                 None => &mut missing,
             };
             match runs.last_mut() {
@@ -313,17 +312,25 @@ fn awaits_route(state: &mut State, broker: BrokerId, topic: &str) -> bool {
 }
 
 /// Whether and how a publication has arrived. Its topic is empty if it is not known.
-fn arrival_of(state: &State, asker: BrokerId, topic: &str, is_marked: bool, origin: Origin) -> Arrival {
+fn arrival_of(
+    state: &State,
+    asker: BrokerId,
+    topic: &str,
+    named: Option<&String>,
+    origin: Origin,
+) -> Arrival {
     let is_repeated = Mark::Repeated.is_set_here(state, origin);
     let (here, origin) = (
         state.federation.publications.local.inward(topic),
         rebuilt_broker::late_origin(state, origin).unwrap_or(origin),
     );
-    let channel = state.channels.get(&here).and_then(|key| state.store(*key));
-    if is_marked && channel.is_some_and(|channel| mode_change::is_owed(state, channel, origin)) {
+    let channel_of = |name: &str| state.channels.get(name).and_then(|key| state.store(*key));
+    let named = named.map(|moved| if topic.is_empty() { moved } else { topic });
+    let marked = named.and_then(|name| channel_of(&state.federation.publications.local.inward(name)));
+    if marked.is_some_and(|channel| mode_change::is_owed(state, channel, origin)) {
         return Arrival::Lacking;
     }
-    let channel = channel.filter(|channel| channel_mode::takes_publications(state, channel));
+    let channel = channel_of(&here).filter(|channel| channel_mode::takes_publications(state, channel));
     let is_wanted = topic.is_empty() || channel.is_some() || state.fanout.may_match(&here);
     let is_in_channel = channel.is_some_and(|channel| channel.origins.judge(origin) == Verdict::Duplicate);
     let has_arrived = state.has_publication(origin) || holds::is_held(state, asker, origin);
@@ -351,15 +358,16 @@ pub(crate) fn hear_about_publications(storage: &mut Storage, conn: ConnId, mut q
             question.barred.insert(at);
         }
     }
-    let receipt = if question.to == BrokerId(storage.state.broker_id) {
-        let Some(&asker) = question.path.first() else { return };
-        question.note_ended(&storage.state);
-        Some(question.receipt(false, |topic, is_marked, origin| {
-            arrival_of(&storage.state, asker, topic, is_marked, origin)
-        }))
-    } else {
-        pass_question(storage, question)
-    };
+    let receipt =
+        if question.to == BrokerId(storage.state.broker_id) {
+            let Some(&asker) = question.path.first() else { return };
+            question.note_ended(&storage.state);
+            Some(question.receipt(false, |topic, named, origin| {
+                arrival_of(&storage.state, asker, topic, named, origin)
+            }))
+        } else {
+            pass_question(storage, question)
+        };
     if let Some(receipt) = receipt {
         pass_receipt(storage, receipt);
     }
@@ -376,7 +384,8 @@ fn pass_question(storage: &mut Storage, mut question: Question) -> Option<Receip
         }
         // The filters on the question's route don't decide about a topic that takes another one.
         if question.barred.contains(&at) || route.as_ref() != Some(&neighbour) {
-            topic.clear();
+            let name = std::mem::take(topic);
+            question.named.entry(at).and_modify(|moved| *moved = name);
         }
     }
     question.behind |= custody::topic_join(state, &neighbour)
@@ -644,7 +653,7 @@ fn question_for(
         let at = *topics.entry((topic, mode_change::is_marked(entry.event(), to))).or_insert_with_key(
             |(topic, is_marked)| {
                 bytes += topic.len();
-                question.named.extend(is_marked.then_some(question.topics.len()));
+                question.named.extend(is_marked.then_some((question.topics.len(), String::new())));
                 question.topics.push(topic.to_string());
                 question.topics.len() - 1
             },
