@@ -33,6 +33,30 @@ pub(crate) fn mark_join_copy(state: &State, join: JoinKey, copy: &mut Extra) {
     if let Some(to) = join.keeps_for.or_else(hub) {
         mark_copy(state, to, copy);
     }
+    let is_own = copy.interest_hops == 1 && order::is_enabled(state);
+    if is_own && copy.topic.as_ref().is_some_and(|topic| is_routed(state, topic)) {
+        copy.provenance.set_for_channel(routed_mark(BrokerId(state.broker_id)));
+    }
+}
+
+/// Whether the channel of a topic is routed here. `topic` is the name in the network.
+fn is_routed(state: &State, topic: &str) -> bool {
+    channel_mode::routed_entry(state, &state.federation.publications.local.streams.inward(topic)).is_some()
+}
+
+/// The id in the mark of a publication whose channel was routed at `publisher`. No broker has it.
+fn routed_mark(publisher: BrokerId) -> BrokerId {
+    BrokerId(publisher.0.map(|byte| !byte))
+}
+
+/// Whether a publication began at a neighbour that had routed its channel, which this broker may not have heard yet.
+pub(crate) fn is_routed_by_publisher(state: &State, event: &StoredEvent) -> bool {
+    let peers = &state.federation.peers;
+    let path = event.extra.as_ref().and_then(|extra| extra.transit.as_ref()).map_or(&[][..], |it| &it.path);
+    order::is_enabled(state)
+        && path
+            .iter()
+            .any(|id| is_marked(event, routed_mark(*id)) && peers.lead_to(&peers.rosters.name_of(*id)))
 }
 
 /// At a leaf: the id of a hub, also while it is offline.
@@ -49,10 +73,7 @@ pub(crate) fn mark_copy(state: &State, to: BrokerId, copy: &mut Extra) {
     };
     let is_subscribed = roster.filters.contains(topic)
         || (state.federation.is_leaf() && rebuilt_hub::is_own_filter(state, to, topic));
-    let is_routed = || {
-        channel_mode::routed_entry(state, &state.federation.publications.local.inward(topic)).is_some()
-            && state.federation.peers.lead_to(&roster.name)
-    };
+    let is_routed = || is_routed(state, topic) && state.federation.peers.lead_to(&roster.name);
     let is_closed = || {
         !state.facts.hub_filters.is_empty() && rebuilt_hub::is_own_filter(state, to, &closed_filter(topic))
     };
