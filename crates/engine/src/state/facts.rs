@@ -34,6 +34,7 @@ pub(crate) struct Facts {
     pub(crate) is_suspended: bool,
     pub(crate) backfilled: BTreeSet<BrokerId>,
     pub(crate) hub_filters: BTreeSet<(BrokerId, String)>,
+    pub(crate) closed_channels: BTreeSet<(BrokerId, String)>,
     pub(crate) delegation: Option<Delegation>,
     pub(crate) resolved_homes: BTreeSet<String>,
     pub(crate) delays: TrackedMap<(Place, EventId), RedeliveryDelay>,
@@ -78,6 +79,9 @@ impl Storage {
             Fact::Suspended(holds) => facts.is_suspended = holds,
             Fact::Backfilled { broker, holds } => include(&mut facts.backfilled, broker, holds),
             Fact::HubFilter { hub, filter, holds } => include(&mut facts.hub_filters, (hub, filter), holds),
+            Fact::ClosedChannel { broker, name, holds } => {
+                include(&mut facts.closed_channels, (broker, name), holds)
+            }
             Fact::Delegation(delegation) => facts.delegation = delegation,
             Fact::HomeResolved { subscription, holds } => {
                 include(&mut facts.resolved_homes, subscription, holds);
@@ -150,6 +154,7 @@ impl Facts {
             is_suspended,
             backfilled,
             hub_filters,
+            closed_channels,
             delegation,
             resolved_homes,
             delays: _,
@@ -192,6 +197,9 @@ impl Facts {
         }
         for (hub, filter) in hub_filters {
             visit(Fact::HubFilter { hub: *hub, filter: filter.clone(), holds: true });
+        }
+        for (broker, name) in closed_channels {
+            visit(Fact::ClosedChannel { broker: *broker, name: name.clone(), holds: true });
         }
         for subscription in resolved_homes {
             visit(Fact::HomeResolved { subscription: subscription.clone(), holds: true });
@@ -243,6 +251,7 @@ fn survives_salvage(state: &State, fact: &Fact, lost_state: bool) -> bool {
         | Fact::Rebuilt(_)
         | Fact::Suspended(_)
         | Fact::HubFilter { .. }
+        | Fact::ClosedChannel { .. }
         | Fact::HomeResolved { .. }
         | Fact::MqiAttributes(_)
         | Fact::Advertised { .. }

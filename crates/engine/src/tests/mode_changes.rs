@@ -195,3 +195,18 @@ fn a_join_closes_neither_a_distant_channel_nor_one_with_keep_topic_mode() {
     play(&mut net, "abc: channel t\nbc: object t::S; consume S t::S credit=99\nc: channel copy\npass 3");
     play(&mut net, "a: join t->copy@c; publish t 1\npass 5\nbc: got S = 1");
 }
+
+#[test]
+fn a_filtered_join_of_a_leaf_holds_over_its_other_hub() {
+    let mut net = Network::with_leaves(&["a", "b", "c"], 2);
+    for (from, name, to) in [(0, "b", 1), (2, "a", 0), (2, "b", 1)] {
+        net.link(from, name, to, LinkSettings::default());
+    }
+    play(&mut net, "bc: channel t\nb: object t::S; consume S t::S credit=99");
+    play(&mut net, "b: consume W topic://# durable=W credit=99\npass 9");
+    net.barred = Some([1, 2]);
+    net.cut_at(&[1, 2]);
+    play(&mut net, "pass 9\nc: join t->t@b filter=\"k = 1\"; publish t 1{k=1} 2{k=2} 3{k=1}\npass 9");
+    net.barred = None;
+    play(&mut net, "pass 20\nb: got S = 1 3; got W = 1 2 3");
+}

@@ -71,6 +71,10 @@ impl RawFact {
                 let (hub, filter) = both.split_once(' ').ok_or(Unreadable)?;
                 Fact::HubFilter { hub: broker_id(hub)?, filter: filter.to_owned(), holds }
             }
+            ("~closed", both) => {
+                let (broker, name) = both.split_once(' ').ok_or(Unreadable)?;
+                Fact::ClosedChannel { broker: broker_id(broker)?, name: name.to_owned(), holds }
+            }
             ("~link", both) => {
                 let (broker, name) = both.split_once(' ').ok_or(Unreadable)?;
                 Fact::KnownLink {
@@ -165,6 +169,9 @@ impl From<Fact> for RawFact {
             Fact::Backfilled { broker, holds } => Self::new("~backfilled", broker.to_string(), flag(holds)),
             Fact::HubFilter { hub, filter, holds } => {
                 Self::new("~hub-filter", format!("{hub} {filter}"), flag(holds))
+            }
+            Fact::ClosedChannel { broker, name, holds } => {
+                Self::new("~closed", format!("{broker} {name}"), flag(holds))
             }
             Fact::Delegation(delegation) => {
                 Self::new("~leaf", "delegation", delegation.as_ref().map(to_json))

@@ -83,6 +83,15 @@ pub enum Fact {
         /// Whether the fact holds.
         holds: bool,
     },
+    /// Another broker has a durable subscription with the name of one of its channels, and that channel takes no publications (INT-18).
+    ClosedChannel {
+        /// That broker.
+        broker: BrokerId,
+        /// The channel's name in the network.
+        name: String,
+        /// Whether the fact holds.
+        holds: bool,
+    },
     /// At a leaf: the publications that one hub alone gets (NET-1507).
     Delegation(Option<Delegation>),
     /// A subscription no longer waits for its unreachable home. This holds until the home returns or is replaced.

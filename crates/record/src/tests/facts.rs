@@ -27,7 +27,7 @@ macro_rules! names {
 names! {
     Configured, Compatibility, ClockSteps, FileUsers, Disowned, Resends, RefusedPeer, Replaced, Rebuilt, Backfilled,
     HubFilter, Delegation, HomeResolved, MqiAttributes, Advertised, Instances, Delayed, UserIdentity, Leftover, Missed,
-    TemporaryQueue, Suspended, KnownLink
+    TemporaryQueue, Suspended, KnownLink, ClosedChannel
 }
 
 fn queue(name: &str, json: &str) -> Fact {
@@ -134,6 +134,7 @@ fn samples() -> Vec<Fact> {
         Fact::TemporaryQueue { name: "$tmp.c:1".into(), user: Some("app".into()) },
         Fact::Suspended(true),
         known_link(hub),
+        Fact::ClosedChannel { broker: hub, name: "news".into(), holds: true },
     ]
 }
 

@@ -16,7 +16,7 @@ use crate::store::origins::Verdict;
 use crate::store::role::kept_queue;
 use postroad_model::address::Kind;
 use postroad_model::id::{BrokerId, EventId, JoinKey, Origin, StoreKey};
-use postroad_record::{Extra, StoredEvent};
+use postroad_record::{Extra, Fact, StoredEvent};
 use std::collections::BTreeMap;
 
 /// Kept publications that one run of a join looks at.
@@ -35,7 +35,7 @@ pub(crate) fn mark_join_copy(state: &State, join: JoinKey, copy: &mut Extra) {
     }
     let is_own = copy.interest_hops == 1 && order::is_enabled(state);
     if is_own && copy.topic.as_ref().is_some_and(|topic| is_routed(state, topic)) {
-        copy.provenance.set_for_channel(routed_mark(BrokerId(state.broker_id)));
+        copy.provenance.set_routed_at(BrokerId(state.broker_id));
     }
 }
 
@@ -44,19 +44,12 @@ fn is_routed(state: &State, topic: &str) -> bool {
     channel_mode::routed_entry(state, &state.federation.publications.local.streams.inward(topic)).is_some()
 }
 
-/// The id in the mark of a publication whose channel was routed at `publisher`. No broker has it.
-fn routed_mark(publisher: BrokerId) -> BrokerId {
-    BrokerId(publisher.0.map(|byte| !byte))
-}
-
 /// Whether a publication began at a neighbour that had routed its channel, which this broker may not have heard yet.
 pub(crate) fn is_routed_by_publisher(state: &State, event: &StoredEvent) -> bool {
-    let peers = &state.federation.peers;
-    let path = event.extra.as_ref().and_then(|extra| extra.transit.as_ref()).map_or(&[][..], |it| &it.path);
+    let (peers, Some(extra)) = (&state.federation.peers, &event.extra) else { return false };
+    let mut path = extra.transit.iter().flat_map(|transit| &transit.path);
     order::is_enabled(state)
-        && path
-            .iter()
-            .any(|id| is_marked(event, routed_mark(*id)) && peers.lead_to(&peers.rosters.name_of(*id)))
+        && path.any(|id| extra.provenance.is_routed_at(*id) && peers.lead_to(&peers.rosters.name_of(*id)))
 }
 
 /// At a leaf: the id of a hub, also while it is offline.
@@ -74,10 +67,7 @@ pub(crate) fn mark_copy(state: &State, to: BrokerId, copy: &mut Extra) {
     let is_subscribed = roster.filters.contains(topic)
         || (state.federation.is_leaf() && rebuilt_hub::is_own_filter(state, to, topic));
     let is_routed = || is_routed(state, topic) && state.federation.peers.lead_to(&roster.name);
-    let is_closed = || {
-        !state.facts.hub_filters.is_empty() && rebuilt_hub::is_own_filter(state, to, &closed_filter(topic))
-    };
-    if is_subscribed && order::is_enabled(state) && !is_routed() && !is_closed() {
+    if is_subscribed && order::is_enabled(state) && !is_routed() && !is_closed_at(state, to, topic) {
         copy.provenance.set_for_channel(to);
     }
 }
@@ -94,12 +84,15 @@ pub(crate) fn is_closed(state: &State, name: &str) -> bool {
 
 /// Stores whether a broker has announced the channel of a filter as closed. That must hold while the broker is unreachable.
 pub(crate) fn note_closed(storage: &mut Storage, broker: BrokerId, filter: &str, is_closed: bool) {
-    let is_closed = is_closed && order::is_enabled(&storage.state);
-    rebuilt_hub::set_own_filter(storage, broker, &closed_filter(filter), is_closed);
+    let holds = is_closed && order::is_enabled(&storage.state);
+    if holds != is_closed_at(&storage.state, broker, filter) {
+        storage.record_fact(Fact::ClosedChannel { broker, name: filter.to_owned(), holds });
+    }
 }
 
-fn closed_filter(filter: &str) -> String {
-    format!("$closed/{filter}")
+fn is_closed_at(state: &State, broker: BrokerId, name: &str) -> bool {
+    let closed = &state.facts.closed_channels;
+    !closed.is_empty() && closed.contains(&(broker, name.to_owned()))
 }
 
 /// Whether a channel that has left the topic mode still needs a marked publication.
