@@ -27,8 +27,19 @@ def must(member, *words):
 
 
 def lost_at(replaced, successor, *words):
-    """The result of `site lost` for a member's directory."""
-    return json.loads(must(successor, "site", "lost", str(replaced.data), "--json", *words))
+    """The result of `site lost` for a member's directory, once the successor's cluster has a leader.
+
+    All lines run in the test's process, so a pause of that process can cause an election. A refused command has exported nothing.
+    """
+    attempts = []
+
+    def refusals():
+        attempts.append(successor.cli("site", "lost", str(replaced.data), "--json", *words))
+        return [code for code in ("NO_QUORUM", "UNAVAILABLE") if f"[{code}]" in attempts[-1].stderr]
+
+    eventually(refusals, [])
+    assert attempts[-1].returncode == 0, attempts[-1].stderr
+    return json.loads(attempts[-1].stdout)
 
 
 class TwoSites:
