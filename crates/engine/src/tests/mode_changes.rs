@@ -6,9 +6,7 @@ use super::network::Network;
 use super::rerouting::stop;
 use super::sessions::keep;
 use super::topic_filters::excluding;
-use super::virtual_topics::configure;
 use postroad_model::definition::LinkSettings;
-use postroad_model::settings::InterestRule;
 use postroad_testkit::proves;
 
 fn subscribed() -> Network {
@@ -160,53 +158,4 @@ fn the_backlog_arrives_if_its_route_is_not_that_of_the_receipts() {
     play(&mut net, "a: publish t 1 2\nb: channel t can_receive=true");
     net.stalled = None;
     play(&mut net, "pass 40\nb: got W = 1 2; got S = 1 2\na: publish t 3\npass 9\nb: got W = 3; got S =");
-}
-
-#[test]
-fn a_filtered_join_holds_before_the_peer_has_heard_of_it() {
-    for has_detour in [false, true] {
-        let mut net = subscribed();
-        if has_detour {
-            net.link(0, "c", 2, LinkSettings::default());
-        }
-        play(&mut net, "b: consume W topic://# durable=W credit=99\npass 3");
-        cut_link(&mut net);
-        play(&mut net, "a: publish t 1{k=2}; join t->t@b filter=\"k = 1\"; publish t 2{k=1} 3{k=2} 4{k=1}");
-        play(&mut net, "pass 9");
-        net.barred = None;
-        play(&mut net, "pass 20\nb: got S = 1 2 4; got W = 1 2 3 4");
-    }
-}
-
-#[test]
-fn a_filtered_join_holds_when_its_link_returns() {
-    let mut net = subscribed();
-    cut_link(&mut net);
-    play(&mut net, "a: join t->t@b filter=\"k = 1\"; publish t 1{k=1} 2{k=2} 3{k=1}\npass 3");
-    net.barred = None;
-    play(&mut net, "pass 20\nb: got S = 1 3");
-}
-
-#[test]
-fn a_join_closes_neither_a_distant_channel_nor_one_with_keep_topic_mode() {
-    let mut net = linked(&[(0, 1), (1, 2)]);
-    let rule = InterestRule { channels: "t".into(), keep_topic_mode: true, ..Default::default() };
-    configure(&mut net, "b", |settings| settings.interest_rules = vec![rule.clone()]);
-    play(&mut net, "abc: channel t\nbc: object t::S; consume S t::S credit=99\nc: channel copy\npass 3");
-    play(&mut net, "a: join t->copy@c; publish t 1\npass 5\nbc: got S = 1");
-}
-
-#[test]
-fn a_filtered_join_of_a_leaf_holds_over_its_other_hub() {
-    let mut net = Network::with_leaves(&["a", "b", "c"], 2);
-    for (from, name, to) in [(0, "b", 1), (2, "a", 0), (2, "b", 1)] {
-        net.link(from, name, to, LinkSettings::default());
-    }
-    play(&mut net, "bc: channel t\nb: object t::S; consume S t::S credit=99");
-    play(&mut net, "b: consume W topic://# durable=W credit=99\npass 9");
-    net.barred = Some([1, 2]);
-    net.cut_at(&[1, 2]);
-    play(&mut net, "pass 9\nc: join t->t@b filter=\"k = 1\"; publish t 1{k=1} 2{k=2} 3{k=1}\npass 9");
-    net.barred = None;
-    play(&mut net, "pass 20\nb: got S = 1 3; got W = 1 2 3");
 }

@@ -177,7 +177,7 @@ pub(crate) fn place_by_topic(state: &State, store: StoreKey, event: StoredEvent)
         let is_new = !extra.origin.is_some_and(is_known);
         let is_owed = federation::is_kept_for_channel(&event, BrokerId(state.broker_id))
             && extra.origin.is_some_and(|origin| federation::is_owed_to_channel(state, channel, origin));
-        (is_owed || (is_new && federation::stores_publication(state, channel, &event))).then_some(channel.key)
+        (is_owed || (is_new && federation::stores_publications(state, channel))).then_some(channel.key)
     });
     (channel.unwrap_or(store), event)
 }

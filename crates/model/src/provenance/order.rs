@@ -21,8 +21,6 @@ const SAME_STORE: Tag = *b"\xf9pr=";
 const OTHER_STORE: Tag = *b"\xf9pr<";
 /// The broker that this copy is for, if it has a subscriber of exactly its topic.
 const FOR_CHANNEL: Tag = *b"\xf9chn";
-/// The publisher's broker, if the topic's channel was routed there.
-const ROUTED: Tag = *b"\xf9rtd";
 /// The entries of a stamp that count towards [`super::MAX_STORES`]. A longer one gets the protection of subscription markers.
 const SHORT: usize = 3;
 
@@ -87,7 +85,7 @@ fn decode(entry: &Entry) -> (Tag, Digest, u64) {
 #[inline]
 pub(super) fn is_tagged(entry: &Entry) -> bool {
     entry[0] == HEAD[0]
-        && matches!(decode(entry).0, HEAD | FIRST | UNKNOWN | SAME_STORE | OTHER_STORE | FOR_CHANNEL | ROUTED)
+        && matches!(decode(entry).0, HEAD | FIRST | UNKNOWN | SAME_STORE | OTHER_STORE | FOR_CHANNEL)
 }
 
 /// The order of publications.
@@ -117,13 +115,11 @@ impl Provenance {
         })
     }
 
-    /// Replaces the stamp, except for the publisher's mark of a routed channel.
+    /// Replaces the stamp.
     pub fn set_order_stamp(&mut self, stamp: OrderStamp, own: Origin, predecessors: &[(Digest, Previous)]) {
-        let routed = self.0.iter().find(|entry| entry.starts_with(&ROUTED)).copied();
         self.remove_order_stamp();
         let (is_protected, others) = (self.subscription_markers_len() > 0, self.0.len());
         self.0.push(encode(HEAD, stamp.entry, stamp.sequence.wrapping_sub(own.event)));
-        self.0.extend(routed);
         for &(filter, previous) in predecessors {
             let (tag, event) = match previous {
                 Previous::None => (FIRST, 0),
@@ -146,36 +142,15 @@ impl Provenance {
 
     /// Adds to the stamp that this copy is for a broker with a subscriber of exactly its topic. A leaf's copy has no other part of a stamp.
     pub fn set_for_channel(&mut self, broker: BrokerId) {
-        self.add_mark(FOR_CHANNEL, broker);
+        let at = self.0.iter().position(|entry| entry.starts_with(&HEAD)).map_or(0, |head| head + 1);
+        self.0.insert(at, encode(FOR_CHANNEL, Digest::of_broker(broker), 0));
     }
 
     /// Whether the stamp says so of this broker.
     #[must_use]
     #[inline]
     pub fn is_for_channel(&self, broker: BrokerId) -> bool {
-        self.has_mark(FOR_CHANNEL, broker)
-    }
-
-    /// Adds to the stamp that the topic's channel is routed at the publisher's broker.
-    pub fn set_routed_at(&mut self, broker: BrokerId) {
-        self.add_mark(ROUTED, broker);
-    }
-
-    /// Whether the stamp says so of this broker.
-    #[must_use]
-    #[inline]
-    pub fn is_routed_at(&self, broker: BrokerId) -> bool {
-        self.has_mark(ROUTED, broker)
-    }
-
-    fn add_mark(&mut self, tag: Tag, broker: BrokerId) {
-        let at = self.0.iter().position(|entry| entry.starts_with(&HEAD)).map_or(0, |head| head + 1);
-        self.0.insert(at, encode(tag, Digest::of_broker(broker), 0));
-    }
-
-    #[inline]
-    fn has_mark(&self, tag: Tag, broker: BrokerId) -> bool {
-        let mut marks = self.0.iter().filter(|entry| entry.starts_with(&tag));
+        let mut marks = self.0.iter().filter(|entry| entry.starts_with(&FOR_CHANNEL));
         marks.any(|entry| decode(entry).1 == Digest::of_broker(broker))
     }
 

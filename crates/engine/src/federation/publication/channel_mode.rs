@@ -5,7 +5,7 @@
 //! A rule with `keep_topic_mode` leaves that to the channel's own interest settings.
 
 use crate::channel::switch_off::{Switch, settings_not_set};
-use crate::federation::publication::{forward, mode_change};
+use crate::federation::publication::forward;
 use crate::federation::routing::channel_switches;
 use crate::join::Join;
 use crate::state::State;
@@ -16,7 +16,7 @@ use postroad_model::address::Kind;
 use postroad_model::compatibility::Behaviour;
 use postroad_model::id::BrokerId;
 use postroad_network::{Key, Wanted};
-use postroad_record::{MadeBy, StoredEvent};
+use postroad_record::MadeBy;
 use std::sync::Arc;
 
 /// Subscribers or brokers that a warning names.
@@ -166,13 +166,6 @@ fn subscribers_of(state: &State, channel: &Store) -> String {
 /// subscribers that happen to attract publications to this broker.
 pub(crate) fn stores_publications(state: &State, channel: &Store) -> bool {
     (channel.made_by == MadeBy::FirstUse || has_subscribers(channel)) && takes_publications(state, channel)
-}
-
-/// The same for one publication, which may bring the news that its publisher has routed the channel.
-pub(crate) fn stores_publication(state: &State, channel: &Store, event: &StoredEvent) -> bool {
-    let is_unrouted = || matches!(cause_of(state, channel), Cause::Unrouted);
-    stores_publications(state, channel)
-        && !(mode_change::is_routed_by_publisher(state, event) && is_unrouted())
 }
 
 /// Whether a channel has other readers than its joins.

@@ -33,23 +33,6 @@ pub(crate) fn mark_join_copy(state: &State, join: JoinKey, copy: &mut Extra) {
     if let Some(to) = join.keeps_for.or_else(hub) {
         mark_copy(state, to, copy);
     }
-    let is_own = copy.interest_hops == 1 && order::is_enabled(state);
-    if is_own && copy.topic.as_ref().is_some_and(|topic| is_routed(state, topic)) {
-        copy.provenance.set_routed_at(BrokerId(state.broker_id));
-    }
-}
-
-/// Whether the channel of a topic is routed here. `topic` is the name in the network.
-fn is_routed(state: &State, topic: &str) -> bool {
-    channel_mode::routed_entry(state, &state.federation.publications.local.streams.inward(topic)).is_some()
-}
-
-/// Whether a publication began at a neighbour that had routed its channel, which this broker may not have heard yet.
-pub(crate) fn is_routed_by_publisher(state: &State, event: &StoredEvent) -> bool {
-    let (peers, Some(extra)) = (&state.federation.peers, &event.extra) else { return false };
-    let mut path = extra.transit.iter().flat_map(|transit| &transit.path);
-    order::is_enabled(state)
-        && path.any(|id| extra.provenance.is_routed_at(*id) && peers.lead_to(&peers.rosters.name_of(*id)))
 }
 
 /// At a leaf: the id of a hub, also while it is offline.
@@ -66,7 +49,10 @@ pub(crate) fn mark_copy(state: &State, to: BrokerId, copy: &mut Extra) {
     };
     let is_subscribed = roster.filters.contains(topic)
         || (state.federation.is_leaf() && rebuilt_hub::is_own_filter(state, to, topic));
-    let is_routed = || is_routed(state, topic) && state.federation.peers.lead_to(&roster.name);
+    let is_routed = || {
+        channel_mode::routed_entry(state, &state.federation.publications.local.inward(topic)).is_some()
+            && state.federation.peers.lead_to(&roster.name)
+    };
     if is_subscribed && order::is_enabled(state) && !is_routed() && !is_closed_at(state, to, topic) {
         copy.provenance.set_for_channel(to);
     }
@@ -84,9 +70,8 @@ pub(crate) fn is_closed(state: &State, name: &str) -> bool {
 
 /// Stores whether a broker has announced the channel of a filter as closed. That must hold while the broker is unreachable.
 pub(crate) fn note_closed(storage: &mut Storage, broker: BrokerId, filter: &str, is_closed: bool) {
-    let holds = is_closed && order::is_enabled(&storage.state);
-    if holds != is_closed_at(&storage.state, broker, filter) {
-        storage.record_fact(Fact::ClosedChannel { broker, name: filter.to_owned(), holds });
+    if is_closed != is_closed_at(&storage.state, broker, filter) {
+        storage.record_fact(Fact::ClosedChannel { broker, name: filter.to_owned(), holds: is_closed });
     }
 }
 
