@@ -394,7 +394,7 @@ pub(crate) fn follow_rosters(storage: &mut Storage, filter: &Arc<str>) -> bool {
     // A broker that was set up anew takes the filter over.
     let is_taken_over = |id: &&BrokerId| federation.heir_of(**id).is_some_and(|heir| durable.contains(&heir));
     ended.extend(holders.iter().filter(is_taken_over));
-    for (broker, is_closed) in modes {
+    for (broker, is_closed) in modes.into_iter().filter(|(id, _)| holders.contains(id) || new.contains(id)) {
         mode_change::note_closed(storage, broker, filter, is_closed);
     }
     if storage.state.runtime.disk.is_full {
@@ -445,7 +445,10 @@ pub(crate) fn keep_filter(storage: &mut Storage, broker: BrokerId, filter: &str)
 
 pub(crate) fn end_filter(storage: &mut Storage, broker: BrokerId, filter: &str) {
     storage.record(Record::FilterKept { broker, filter: filter.to_owned(), kept: false }, true);
-    mode_change::note_closed(storage, broker, filter, false);
+    // A leaf takes the modes from the summaries of its hubs.
+    if !storage.state.federation.is_leaf() {
+        mode_change::note_closed(storage, broker, filter, false);
+    }
 }
 
 impl Rosters {

@@ -120,6 +120,10 @@ pub(crate) fn stamp_copy(
     if state.fanout.log != Some(source) {
         return copy.remove_order_stamp();
     }
+    if extra.interest_hops == 0 || extra.origin.is_none() {
+        // The event is published anew, and the numbers of an old stamp refer to its former origin.
+        copy.remove_order_stamp();
+    }
     let stamps = &state.federation.publications.order.stamps;
     let stamp = || OrderStamp { entry: own_digest(state), sequence: event.id };
     if let Ok(at) = stamps.recent.binary_search_by_key(&event.id, |(id, _)| *id) {
@@ -130,9 +134,6 @@ pub(crate) fn stamp_copy(
         if !unknown.is_empty() {
             copy.set_order_stamp(stamp(), origin, &unknown);
         }
-    } else if extra.origin.is_none() {
-        // The stamp's numbers refer to an origin that the event has lost.
-        copy.remove_order_stamp();
     }
 }
 
