@@ -172,7 +172,8 @@ alarms! {
         code: "QUEUE_BLOCKED", severity: Bad, subject: Subject::Store(Queue, view.queue.clone()),
         text: format!("Messages in {} are waiting for another broker", view.queue),
         remedy: format!(
-            "{}. If a broker is permanently lost, run 'postroad broker retire NAME'. Set the queue's order_timeout to limit the wait.",
+            "{}. If a broker is permanently lost, run 'postroad broker retire NAME'. To limit the wait, set order_timeout on the \
+             queue, or in a topic policy for publications.",
             capital(&view.reason)
         ),
         recovery: format!("{} is no longer waiting for another broker", view.queue),
