@@ -80,7 +80,7 @@ impl Storage {
             Fact::Backfilled { broker, holds } => include(&mut facts.backfilled, broker, holds),
             Fact::HubFilter { hub, filter, holds } => include(&mut facts.hub_filters, (hub, filter), holds),
             Fact::ClosedChannel { broker, name, holds } => {
-                include(&mut facts.closed_channels, (broker, name), holds)
+                include(&mut facts.closed_channels, (broker, name), holds);
             }
             Fact::Delegation(delegation) => facts.delegation = delegation,
             Fact::HomeResolved { subscription, holds } => {
@@ -139,23 +139,36 @@ impl Facts {
         });
     }
 
+    /// The facts of which a broker has at most one.
+    fn single(&self) -> impl Iterator<Item = Fact> {
+        let all = [
+            self.compatibility.is_some().then(|| Fact::Compatibility(self.compatibility.clone())),
+            self.clock_steps.is_some().then(|| Fact::ClockSteps(self.clock_steps.clone())),
+            (!self.file_users.is_empty()).then(|| Fact::FileUsers(self.file_users.clone())),
+            self.is_rebuilt.then_some(Fact::Rebuilt(true)),
+            self.is_suspended.then_some(Fact::Suspended(true)),
+            self.delegation.is_some().then(|| Fact::Delegation(self.delegation.clone())),
+        ];
+        all.into_iter().flatten()
+    }
+
     fn visit_few(&self, visit: &mut dyn FnMut(Fact)) {
         let Self {
             configured,
-            compatibility,
-            clock_steps,
-            file_users,
+            compatibility: _,
+            clock_steps: _,
+            file_users: _,
             disowned,
             resends,
             instances,
             refused_peers,
             replaced,
-            is_rebuilt,
-            is_suspended,
+            is_rebuilt: _,
+            is_suspended: _,
             backfilled,
             hub_filters,
             closed_channels,
-            delegation,
+            delegation: _,
             resolved_homes,
             delays: _,
             identities,
@@ -165,15 +178,7 @@ impl Facts {
             known_links: _,
             unknown,
         } = self;
-        let single = [
-            compatibility.is_some().then(|| Fact::Compatibility(compatibility.clone())),
-            clock_steps.is_some().then(|| Fact::ClockSteps(clock_steps.clone())),
-            (!file_users.is_empty()).then(|| Fact::FileUsers(file_users.clone())),
-            is_rebuilt.then_some(Fact::Rebuilt(true)),
-            is_suspended.then_some(Fact::Suspended(true)),
-            delegation.is_some().then(|| Fact::Delegation(delegation.clone())),
-        ];
-        single.into_iter().flatten().for_each(&mut *visit);
+        self.single().for_each(&mut *visit);
         for (subscription, generation) in disowned {
             visit(Fact::Disowned { subscription: subscription.clone(), generation: Some(*generation) });
         }
