@@ -42,3 +42,45 @@ def test_order_stamps_add_little_to_the_bytes_of_a_link(make_broker):
             return len(line.seen["there"])
 
     assert bytes_at("0.7") < 1.1 * bytes_at("0.6")
+
+
+@contextlib.contextmanager
+def linked_by_line(make_broker, **channel):
+    entry, far = (make_broker(name=name, compatibility="0.7") for name in "AB")
+    for broker in (entry, far):
+        broker.channels("prices/gold", **channel)
+    with contextlib.closing(Line(far.amqp_port)) as line:
+        entry.link(far, address=[line.url])
+        yield entry, far, line
+
+
+def test_a_filtered_join_does_not_overtake_publications_after_an_outage_and_a_kill(make_broker):
+    with linked_by_line(make_broker) as (entry, far, line):
+        entry.join("prices/gold", "prices/gold@B", filter="urgent = TRUE")
+        subscriber = far.connect("app").receiver("prices/#", capability="topic", name="s", durable=True)
+        await_idle(entry, far)
+        line.down()
+        client = entry.connect()
+        senders = [client.sender(f"topic://prices/{name}") for name in ("gold", "oil")]
+        for number in range(300):
+            senders[number % 2].send(str(number), durable=True, properties={"urgent": number % 4 == 0})
+        entry.restart()
+        line.up()
+        assert subscriber.accept(300) == [str(number) for number in range(300)]
+
+
+def test_the_backlog_of_a_cleared_interest_arrives_before_later_publications(make_broker):
+    with linked_by_line(make_broker, can_send=True, can_receive=True) as (entry, far, line):
+        subscriber = far.connect("app").receiver("prices/gold", capability="topic", name="s", durable=True)
+        await_idle(entry, far)
+        line.down()
+        bodies = [str(number) for number in range(300)]
+        entry.connect().sender("topic://prices/gold").send_all(bodies, durable=True)
+        for broker in (entry, far):
+            assert broker.cli("interest", "clear", "prices/gold").returncode == 0
+        entry.restart()
+        line.up()
+        eventually(lambda: [it.api.must("GET", "channels", "prices/gold", "interest")["mode"] for it in (entry, far)], ["topic"] * 2)
+        eventually(lambda: entry.cli("interest", "explain", "prices/gold", "--to", "B").returncode, 0)
+        entry.connect().sender("topic://prices/gold").send("later", durable=True)
+        assert subscriber.accept(301) == [*bodies, "later"]

@@ -375,10 +375,11 @@ behaviours! {
     }
     OrderWithoutClocks("order-without-clocks", V0_7, Scope::SharedQueues) {
         before: "An exclusive queue or a message group moves to its new consumer after 10 seconds, even if a reachable broker has not \
-            replied. Messages may then be delivered out of order. When a route changes, publications can overtake earlier ones.",
+            replied. Messages may then be delivered out of order. When a route changes, publications can overtake earlier ones. \
+            A channel takes publications while the peer that joins it is offline, and `interest clear` discards the backlog.",
         after: "The move waits for every reachable broker, and a publication for a durable subscriber waits for the earlier ones of its \
             entry broker. Messages wait for their lost entry broker in more cases of a moving consumer. `order_timeout` or \
-            `link resolve` ends these waits.",
+            `link resolve` ends these waits. A channel keeps its mode through an outage, and its backlog through a change of mode.",
     }
     InheritedOff("inherited-off", V0_7, Scope::AllListeners) {
         before: "`can_send = false` and `can_receive = false` mean \"not set\" in a rule of `[interest]` and in `[defaults.channel]`.",

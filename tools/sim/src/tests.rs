@@ -428,6 +428,16 @@ fn publications_keep_their_order_when_hubs_restart() {
     }
 }
 
+/// A relay stamped a join's copy (21), or took it for a resent publication (77). A leaf replaced its hub's barrier (69).
+#[test]
+fn joins_keep_the_order_of_publications() {
+    for seed in [21, 69, 77] {
+        let plan = of_seed(seed, PLAN);
+        let profile = Profile { compatibility: Compatibility::V0_7, ..plan.profile };
+        passes(network::run_order, Plan { profile, operations: 200, ..plan });
+    }
+}
+
 /// A follower of three in seed 48, and a synchronous standby in seed 49.
 #[test]
 fn compaction_leaves_a_full_member_the_room_for_a_checkpoint() {

@@ -184,6 +184,7 @@ impl Outflow {
         } else {
             // Release 0.6 takes the first entry for the source of a join, and would spread its events over advertised queues.
             transfer.carried.provenance.remove_order_stamp();
+            transfer.carried.provenance.set_barrier(None);
         }
         let (head, fits) = self.write_front(transfer, parts, peer, writer.scratch);
         if !fits {

@@ -39,6 +39,11 @@ impl Switch {
         !self.is_on(settings) && settings.inheritance().is_some_and(|it| it.own.contains(self.setting()))
     }
 
+    /// Whether a policy sets it.
+    pub(crate) fn is_set_in(self, policy: &PolicySettings) -> bool {
+        policy.values.contains_key(self.setting())
+    }
+
     /// Whether a policy sets it to false.
     pub(crate) fn is_off_in(self, policy: &PolicySettings) -> bool {
         policy.values.get(self.setting()).is_some_and(|value| *value == false)
@@ -83,7 +88,7 @@ impl Switch {
         let policies = || state.policy_index().matching(PolicyTarget::Channel, name);
         self.is_on(&state.settings.defaults.channel)
             && settings.inheritance().is_none_or(|it| !it.own.contains(self.setting()))
-            && !policies().iter().any(|it| it.settings.values.contains_key(self.setting()))
+            && !policies().iter().any(|it| self.is_set_in(&it.settings))
     }
 }
 

@@ -173,6 +173,7 @@ impl Broker {
         }
         let mut extra = self.storage.state.joined_extra(source, event, origin, hops);
         federation::mark_join_copy(&self.storage.state, key, &mut extra);
+        federation::set_barrier(&self.storage.state, key, event, &mut extra);
         let mut parcel = parcel(&self.storage.state.stores[source], event, extra);
         let arrival = self.arrive(target, &mut parcel);
         self.forwarded(key, (source, event), target, arrival)
@@ -334,6 +335,7 @@ impl Broker {
             return Forwarded::Settled;
         };
         let mut extra = self.storage.state.joined_extra(source, event, origin, hops);
+        extra.provenance.set_barrier(None);
         extra.archived = true;
         extra.archive_duplicate = duplicate;
         let mut parcel = parcel(&self.storage.state.stores[source], event, extra);

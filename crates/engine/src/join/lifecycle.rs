@@ -15,7 +15,7 @@ const LEFTOVER_FILTER: &str = "'removed from the configuration file' = ''";
 pub(crate) enum Lifecycle {
     /// It forwards events until it is deleted.
     Active,
-    /// It has left the configuration file, and ends when its backlog is forwarded (CFG-13).
+    /// It ends when its backlog is forwarded, because it has left the configuration file (CFG-13), or `can_send` was cleared (INT-8).
     Leftover,
 }
 

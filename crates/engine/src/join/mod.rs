@@ -273,7 +273,7 @@ impl Broker {
             self.storage.pass_spool(join.source, key, EventId::MAX);
         }
         let queue = federation::join_queue(&self.storage.state, key);
-        if self.storage.state.join_index.leftovers.contains(&key) {
+        if self.storage.state.joins.get(&key).is_some_and(|it| it.is_leftover() && it.interested.is_none()) {
             let name = self.storage.state.joins[&key].name.clone();
             self.storage.record_fact(Fact::Configured { noun: Noun::Join, name, settings: None });
         }

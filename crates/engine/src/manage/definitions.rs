@@ -4,7 +4,7 @@ use crate::admin::{DefinitionView, Response};
 use crate::channel::named_object::made_by_text;
 use crate::definition::{Defined, defined};
 use crate::engine::Engine;
-use crate::manage::{bridges, compare, topics};
+use crate::manage::{bridges, compare, policies, topics};
 use crate::state::State;
 use crate::storage::Storage;
 use crate::topic::mq::attributes;
@@ -30,7 +30,11 @@ pub(super) fn put_definition(
     if noun == Noun::Link {
         federation::on_link_defined(&mut engine.broker, name);
     }
-    definition_response(engine.state(), noun, name, created)
+    let mut response = definition_response(engine.state(), noun, name, created)?;
+    if let (Noun::Policy, Response::Definition(view)) = (noun, &mut response) {
+        view.warnings.extend(policies::mode_warnings(&mut engine.broker, name));
+    }
+    Ok(response)
 }
 
 pub(super) fn delete_definition(engine: &mut Engine, noun: Noun, name: String) -> Result<Response, Refusal> {

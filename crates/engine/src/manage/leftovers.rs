@@ -38,7 +38,8 @@ pub(super) fn keep_join(storage: &mut Storage, key: JoinKey) {
 
 /// The leftovers, and the backlogs of removed users, for the alarm.
 pub(super) fn views(state: &State) -> Vec<StoppedView> {
-    let joins = state.join_index.leftovers.iter().map(|key| &state.joins[key]).map(|join| StoppedView {
+    let joins = state.join_index.leftovers.iter().map(|key| &state.joins[key]);
+    let joins = joins.filter(|join| join.interested.is_none()).map(|join| StoppedView {
         noun: Noun::Join.as_str().to_owned(),
         name: join.name.clone(),
         reason: format!(

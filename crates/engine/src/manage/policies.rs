@@ -5,13 +5,14 @@ use crate::admin::{
     changed,
 };
 use crate::broker::Broker;
+use crate::channel::switch_off::Switch;
 use crate::manage::configure::Words;
 use crate::manage::{definitions, discards, stores};
 use crate::state::State;
 use crate::state::inherit::{Heir, POLICY_LEVEL, Sweep};
 use crate::subscription::limits::{refresh_limits, store_settings};
 use crate::{definition, federation};
-use postroad_model::definition::{Noun, Plain, PolicySettings};
+use postroad_model::definition::{Noun, Plain, PolicySettings, PolicyTarget};
 use postroad_model::fields::{Settings, show};
 use postroad_model::id::{ObjectKey, StoreKey};
 use postroad_model::inherit::Inherits;
@@ -164,6 +165,26 @@ fn configure_all(broker: &mut Broker, file: &Declared, is_sync: bool) -> Result<
         storage.record(Record::DefaultsSet { defaults: Box::new(file.defaults.clone()) }, true);
     }
     Ok(outcome)
+}
+
+/// Warnings that name the subscribers whom a policy has just cut off (INT-18). Its first channels with subscribers get it at once for that.
+pub(super) fn mode_warnings(broker: &mut Broker, name: &str) -> Vec<String> {
+    let state = &broker.storage.state;
+    let has_policy = |channel: &str| {
+        let policies = state.policy_index().matching(PolicyTarget::Channel, channel);
+        policies
+            .iter()
+            .any(|it| it.name == name && Switch::BOTH.iter().any(|one| one.is_set_in(&it.settings)))
+    };
+    let subscribed = federation::Exchange::of_subscribed(state).filter(|(it, _)| has_policy(&it.name));
+    let first: Vec<_> =
+        subscribed.take(AT_ONCE).map(|(it, before)| (it.key, it.name.clone(), before)).collect();
+    let mut warnings = Vec::new();
+    for (key, channel, before) in first {
+        refresh_store(broker, key);
+        warnings.extend(before.warnings(broker.state(), &channel));
+    }
+    warnings
 }
 
 /// Does one step of the work that a change has left; whether there is more.

@@ -35,6 +35,7 @@ pub(crate) struct Facts {
     pub(crate) backfilled: BTreeSet<BrokerId>,
     pub(crate) hub_filters: BTreeSet<(BrokerId, String)>,
     pub(crate) closed_channels: BTreeSet<(BrokerId, String)>,
+    pub(crate) routing_peers: BTreeSet<(String, BrokerId)>,
     pub(crate) delegation: Option<Delegation>,
     pub(crate) resolved_homes: BTreeSet<String>,
     pub(crate) delays: TrackedMap<(Place, EventId), RedeliveryDelay>,
@@ -81,6 +82,9 @@ impl Storage {
             Fact::HubFilter { hub, filter, holds } => include(&mut facts.hub_filters, (hub, filter), holds),
             Fact::ClosedChannel { broker, name, holds } => {
                 include(&mut facts.closed_channels, (broker, name), holds);
+            }
+            Fact::RoutedByPeer { channel, peer, holds } => {
+                include(&mut facts.routing_peers, (channel, peer), holds);
             }
             Fact::Delegation(delegation) => facts.delegation = delegation,
             Fact::HomeResolved { subscription, holds } => {
@@ -168,6 +172,7 @@ impl Facts {
             backfilled,
             hub_filters,
             closed_channels,
+            routing_peers,
             delegation: _,
             resolved_homes,
             delays: _,
@@ -205,6 +210,9 @@ impl Facts {
         }
         for (broker, name) in closed_channels {
             visit(Fact::ClosedChannel { broker: *broker, name: name.clone(), holds: true });
+        }
+        for (channel, peer) in routing_peers {
+            visit(Fact::RoutedByPeer { channel: channel.clone(), peer: *peer, holds: true });
         }
         for subscription in resolved_homes {
             visit(Fact::HomeResolved { subscription: subscription.clone(), holds: true });
@@ -257,6 +265,7 @@ fn survives_salvage(state: &State, fact: &Fact, lost_state: bool) -> bool {
         | Fact::Suspended(_)
         | Fact::HubFilter { .. }
         | Fact::ClosedChannel { .. }
+        | Fact::RoutedByPeer { .. }
         | Fact::HomeResolved { .. }
         | Fact::MqiAttributes(_)
         | Fact::Advertised { .. }

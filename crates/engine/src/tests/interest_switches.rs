@@ -13,7 +13,13 @@ use postroad_testkit::proves;
 const VALUES: [Option<bool>; 3] = [Some(true), Some(false), None];
 const NAMES: [&str; 3] = ["a", "b", "c"];
 
-fn define(net: &mut Network, broker: usize, name: &str, send: Option<bool>, receive: Option<bool>) {
+pub(super) fn define(
+    net: &mut Network,
+    broker: usize,
+    name: &str,
+    send: Option<bool>,
+    receive: Option<bool>,
+) {
     let own = [send.and(Some("can_send")), receive.and(Some("can_receive"))];
     let own = own.into_iter().flatten().map(str::to_owned).collect();
     let settings = ChannelSettings {
@@ -231,6 +237,28 @@ fn a_join_names_the_subscribers_that_it_cuts_off_unless_a_rule_keeps_the_topic_m
         assert_eq!(has_event(&net, 1, "rates"), is_kept);
         assert_eq!(shown(&mut net, 1, "rates").mode.mode, if is_kept { "topic" } else { "joins" });
         assert_eq!([0, 1].map(|at| is_explained(&mut net, at, "rates", 1)), [is_kept; 2]);
+    }
+    proves("INT-18");
+}
+
+#[test]
+fn a_policy_names_the_subscribers_that_it_cuts_off() {
+    let changes = [("can_send", true), ("can_send", false), ("can_receive", true), ("can_receive", false)];
+    for (at, (setting, value)) in [0, 1].into_iter().flat_map(|at| changes.map(|it| (at, it))) {
+        let mut net = linked(&[(0, 1)]);
+        play(
+            &mut net,
+            "ab: channel t/rates; channel news\nb: object t/rates::billing; object news::desk\npass 2",
+        );
+        let mut settings = PolicySettings::of(PolicyTarget::Channel, "t/#");
+        settings.values.insert(setting.into(), value.into());
+        let request =
+            Request::PutDefinition { name: "p".into(), definition: Definition::Policy(Box::new(settings)) };
+        let Ok(Response::Definition(policy)) = net.brokers[at].ask(request) else { panic!("no policy") };
+        play(&mut net, "pass 7\na: publish t/rates 1");
+        let named = policy.warnings.iter().filter(|it| it.contains(["'b'", "'billing'"][at])).count();
+        let expected = usize::from(!has_event(&net, 1, "t/rates"));
+        assert_eq!((named, policy.warnings.len()), (expected, expected), "{at} {setting} {value}");
     }
     proves("INT-18");
 }

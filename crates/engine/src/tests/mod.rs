@@ -37,6 +37,7 @@ mod interest;
 mod interest_switches;
 mod invariants;
 mod jobs;
+mod joined_order;
 mod joins;
 mod kept;
 mod lagging;

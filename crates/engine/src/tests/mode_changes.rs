@@ -1,12 +1,14 @@
 //! The named objects of a channel get the publications from before it left the topic mode, and no later ones (INT-18).
 
+use super::interest_switches::define;
 use super::leaves::two_hubs;
 use super::meaning::{linked, play};
 use super::network::Network;
 use super::rerouting::stop;
 use super::sessions::keep;
 use super::topic_filters::excluding;
-use postroad_model::definition::LinkSettings;
+use crate::admin::Request;
+use postroad_model::definition::{LinkSettings, Noun};
 use postroad_testkit::proves;
 
 fn subscribed() -> Network {
@@ -158,4 +160,114 @@ fn the_backlog_arrives_if_its_route_is_not_that_of_the_receipts() {
     play(&mut net, "a: publish t 1 2\nb: channel t can_receive=true");
     net.stalled = None;
     play(&mut net, "pass 40\nb: got W = 1 2; got S = 1 2\na: publish t 3\npass 9\nb: got W = 3; got S =");
+}
+
+/// `a` sends `t` to the named object `t::S` at `b` by interest, and 1 to 40 wait for the link.
+fn with_interest_backlog() -> Network {
+    let mut net = subscribed();
+    play(&mut net, "a: channel t can_send=true\nb: channel t can_receive=true\npass 9");
+    cut_link(&mut net);
+    play(&mut net, "a: publish t 1..40");
+    net
+}
+
+#[test]
+fn clearing_the_interest_does_not_lose_the_backlog() {
+    for restart in ["wait 0", "restart", "restart checkpoint"] {
+        let mut net = with_interest_backlog();
+        define(&mut net, 0, "t", None, None);
+        define(&mut net, 1, "t", None, None);
+        play(&mut net, &format!("pass 70\na: {restart}"));
+        net.barred = None;
+        play(&mut net, "pass 20\na: publish t 41\npass 9\nb: got S = 1..41");
+        assert!(net.brokers[0].engine.state().join_index.leftovers.is_empty());
+    }
+    proves("INT-8");
+}
+
+#[test]
+fn publications_do_not_overtake_the_backlog_of_a_cleared_interest() {
+    let mut net = with_interest_backlog();
+    define(&mut net, 0, "t", None, None);
+    play(&mut net, "b: close S; delete t cascade force; channel t capacity=10 honour_capacity=true");
+    play(&mut net, "b: object t::T; consume W topic://t/# durable=W credit=99");
+    net.barred = None;
+    play(&mut net, "pass 9\na: publish topic://t/x 41\npass 3\nb: got W = 1..10");
+    play(&mut net, "b: channel t capacity=100\npass 40\nb: got W = 11..41");
+}
+
+#[test]
+fn switching_can_send_off_discards_the_backlog_also_after_a_clear() {
+    for is_cleared in [false, true] {
+        let mut net = with_interest_backlog();
+        if is_cleared {
+            define(&mut net, 0, "t", None, None);
+            play(&mut net, "pass 3");
+        }
+        define(&mut net, 0, "t", Some(false), None);
+        net.barred = None;
+        play(&mut net, "pass 20\nb: got S =");
+    }
+}
+
+#[test]
+fn interest_that_is_set_again_resumes_behind_its_backlog() {
+    let mut net = with_interest_backlog();
+    define(&mut net, 0, "t", None, None);
+    play(&mut net, "pass 3\na: publish t unsent");
+    define(&mut net, 0, "t", Some(true), None);
+    play(&mut net, "pass 3\na: publish t 41");
+    net.barred = None;
+    play(&mut net, "pass 20\nb: got S = 1..41");
+}
+
+#[test]
+fn the_mode_does_not_follow_the_link_to_the_peer_that_routes_the_channel() {
+    for restart in ["wait 0", "restart", "restart checkpoint"] {
+        for ending in ["join", "link"] {
+            let mut net = subscribed();
+            play(&mut net, "a: join t->t@b filter=\"k = 1\"\npass 3");
+            cut_link(&mut net);
+            play(&mut net, &format!("b: close S; {restart}; consume T t::S credit=99"));
+            net.cut();
+            play(&mut net, "pass 9\nc: publish topic://t 1\npass 3\nb: got T =");
+            if ending == "join" {
+                play(&mut net, "a: delete t->t@b");
+                net.barred = None;
+            } else {
+                net.brokers[1].ask(Request::DeleteDefinition { noun: Noun::Link, name: "a".into() }).unwrap();
+            }
+            play(&mut net, "pass 20\nc: publish topic://t 2\npass 3\nb: got T = 2");
+        }
+    }
+    proves("INT-18");
+}
+
+#[test]
+fn a_backlog_that_the_peer_refuses_does_not_hold_up_its_publications() {
+    let mut net = subscribed();
+    play(
+        &mut net,
+        "a: channel t can_send=true\nb: channel t can_receive=true; consume W topic://x/# durable=W\npass 9",
+    );
+    cut_link(&mut net);
+    play(&mut net, "a: publish t 1..40");
+    define(&mut net, 0, "t", None, None);
+    play(&mut net, "b: close S; delete t cascade force\npass 3");
+    net.barred = None;
+    play(&mut net, "pass 9\na: publish topic://x/1 41\npass 3\nb: got W = 41");
+}
+
+#[test]
+fn the_mode_holds_while_any_peer_that_routes_the_channel_is_offline() {
+    for (away, other) in [(0, "c"), (2, "a")] {
+        let mut net = linked(&[(0, 1), (1, 2)]);
+        play(&mut net, "abc: channel t\nb: object t::S; consume S t::S\nac: join t->t@b\npass 9");
+        net.down = Some(away);
+        net.cut();
+        play(
+            &mut net,
+            &format!("pass 9\n{other}: delete t->t@b\npass 9\n{other}: publish t 1\npass 3\nb: got S ="),
+        );
+    }
 }

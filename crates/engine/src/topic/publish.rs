@@ -89,6 +89,13 @@ pub(crate) fn copy_to_topics(broker: &mut Broker, key: StoreKey, id: EventId) {
         if has_travelled(&event) && broker.storage.state.has_publication(origin) {
             return;
         }
+        if extra.provenance.barrier().is_some() && event.extra.as_ref().is_some_and(|it| it.topic.is_none()) {
+            let publication = StoredEvent { extra: Some(Arc::new(extra.clone())), ..event.clone() };
+            // The channel has stored the event, so without room to wait it is published at once.
+            if federation::hold_publication(broker, log, &publication).is_some_and(|held| held.is_ok()) {
+                return;
+            }
+        }
         if !event.durable {
             let again = broker.storage.state.after_crash(key, &event);
             broker.storage.remember_unwritten(log, Some(origin), again);

@@ -21,6 +21,10 @@ const SAME_STORE: Tag = *b"\xf9pr=";
 const OTHER_STORE: Tag = *b"\xf9pr<";
 /// The broker that this copy is for, if it has a subscriber of exactly its topic.
 const FOR_CHANNEL: Tag = *b"\xf9chn";
+/// The entry broker and the sequence number of a barrier, which is no part of a stamp. Its number is no distance.
+const BARRIER: Tag = *b"\xf9bar";
+/// The same for the barrier of a leaf.
+const LEAF_BARRIER: Tag = *b"\xf9bal";
 /// The entries of a stamp that count towards [`super::MAX_STORES`]. A longer one gets the protection of subscription markers.
 const SHORT: usize = 3;
 
@@ -71,6 +75,17 @@ pub struct OrderStamp {
     pub sequence: u64,
 }
 
+/// The copy that a join makes of an event must not overtake the publications below a sequence number.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Barrier {
+    /// The broker that has numbered them.
+    pub entry: Digest,
+    /// The first number that need not arrive before the copy.
+    pub sequence: u64,
+    /// That broker is a leaf, whose numbers mean nothing beyond its hub.
+    pub is_of_leaf: bool,
+}
+
 fn encode(tag: Tag, digest: Digest, number: u64) -> Entry {
     let parts = [tag, digest.0].map(u32::from_be_bytes).map(u128::from);
     (parts[0] << 96 | parts[1] << 64 | u128::from(number)).to_be_bytes()
@@ -84,6 +99,16 @@ fn decode(entry: &Entry) -> (Tag, Digest, u64) {
 /// Whether an entry has one of the tags.
 #[inline]
 pub(super) fn is_tagged(entry: &Entry) -> bool {
+    is_of_stamp(entry) || is_barrier(entry)
+}
+
+#[inline]
+fn is_barrier(entry: &Entry) -> bool {
+    entry.starts_with(&BARRIER) || entry.starts_with(&LEAF_BARRIER)
+}
+
+#[inline]
+fn is_of_stamp(entry: &Entry) -> bool {
     entry[0] == HEAD[0]
         && matches!(decode(entry).0, HEAD | FIRST | UNKNOWN | SAME_STORE | OTHER_STORE | FOR_CHANNEL)
 }
@@ -154,10 +179,28 @@ impl Provenance {
         marks.any(|entry| decode(entry).1 == Digest::of_broker(broker))
     }
 
+    /// The barrier of a join's copy.
+    #[must_use]
+    #[inline]
+    pub fn barrier(&self) -> Option<Barrier> {
+        let (tag, entry, sequence) = decode(self.0.iter().find(|entry| is_barrier(entry))?);
+        Some(Barrier { entry, sequence, is_of_leaf: tag == LEAF_BARRIER })
+    }
+
+    /// Replaces or removes the barrier. It stands before the last store, which must stay last.
+    #[inline]
+    pub fn set_barrier(&mut self, barrier: Option<Barrier>) {
+        self.0.retain(|entry| !is_barrier(entry));
+        if let Some(Barrier { entry, sequence, is_of_leaf }) = barrier {
+            let tag = if is_of_leaf { LEAF_BARRIER } else { BARRIER };
+            self.0.insert(self.0.len().saturating_sub(1), encode(tag, entry, sequence));
+        }
+    }
+
     /// Removes the stamp, if there is one.
     #[inline]
     pub fn remove_order_stamp(&mut self) {
-        while let Some(at) = self.0.iter().rposition(is_tagged) {
+        while let Some(at) = self.0.iter().rposition(is_of_stamp) {
             let first = if self.0[at].starts_with(&OTHER_STORE) { at.saturating_sub(1) } else { at };
             self.0.drain(first..=at);
             if first == 0 && self.0.first() == Some(&super::markers::END_OF_SUBSCRIPTIONS) {

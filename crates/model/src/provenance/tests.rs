@@ -172,3 +172,23 @@ fn consecutive_publications_have_equal_order_stamps() {
     };
     assert_eq!(stamped(5), stamped(6));
 }
+
+#[test]
+fn a_barrier_and_a_stamp_are_set_and_removed_independently() {
+    use super::{Barrier, Digest, OrderStamp, Previous};
+    let barrier = Barrier { entry: Digest::of_broker(BROKER), sequence: 9, is_of_leaf: false };
+    let (origin, stamp) =
+        (Origin { store: STORE, event: 20 }, OrderStamp { entry: barrier.entry, sequence: 3 });
+    let of_leaf = Barrier { is_of_leaf: true, ..barrier };
+    let mut provenance = joined(|it| it.set_barrier(Some(of_leaf)));
+    assert_eq!(provenance.barrier(), Some(of_leaf));
+    provenance.set_barrier(Some(barrier));
+    assert_eq!(hex(&provenance), [format!("f9626172{}0000000000000009", barrier.entry), "11".into()]);
+    assert_eq!(provenance.order_stamp(origin), None);
+    provenance.set_order_stamp(stamp, origin, &[(Digest::of_filter("a"), Previous::None)]);
+    assert_eq!((provenance.barrier(), provenance.order_stamp(origin)), (Some(barrier), Some(stamp)));
+    provenance.remove_order_stamp();
+    assert_eq!(provenance.barrier(), Some(barrier));
+    provenance.set_barrier(None);
+    assert_eq!(provenance, Provenance::of_store(STORE));
+}

@@ -68,20 +68,17 @@ impl RawFact {
             ("~setting", "suspended") => Fact::Suspended(holds),
             ("~backfilled", id) => Fact::Backfilled { broker: broker_id(id)?, holds },
             ("~hub-filter", both) => {
-                let (hub, filter) = both.split_once(' ').ok_or(Unreadable)?;
-                Fact::HubFilter { hub: broker_id(hub)?, filter: filter.to_owned(), holds }
+                of_broker(both).map(|(hub, filter)| Fact::HubFilter { hub, filter, holds })?
             }
             ("~closed", both) => {
-                let (broker, name) = both.split_once(' ').ok_or(Unreadable)?;
-                Fact::ClosedChannel { broker: broker_id(broker)?, name: name.to_owned(), holds }
+                of_broker(both).map(|(broker, name)| Fact::ClosedChannel { broker, name, holds })?
+            }
+            ("~routed", both) => {
+                of_broker(both).map(|(peer, channel)| Fact::RoutedByPeer { channel, peer, holds })?
             }
             ("~link", both) => {
-                let (broker, name) = both.split_once(' ').ok_or(Unreadable)?;
-                Fact::KnownLink {
-                    broker: broker_id(broker)?,
-                    name: name.to_owned(),
-                    link: self.parse(from_json)?,
-                }
+                let (broker, name) = of_broker(both)?;
+                Fact::KnownLink { broker, name, link: self.parse(from_json)? }
             }
             ("~leaf", "delegation") => Fact::Delegation(self.parse(from_json)?),
             ("~resolved-home", _) => Fact::HomeResolved { subscription: name, holds },
@@ -134,6 +131,12 @@ impl RawFact {
 /// The kind, name or value of a fact has a form that this release does not know.
 struct Unreadable;
 
+/// Parses a broker's id, a space, and a name.
+fn of_broker(both: &str) -> Result<(BrokerId, String), Unreadable> {
+    let (broker, name) = both.split_once(' ').ok_or(Unreadable)?;
+    Ok((broker_id(broker)?, name.to_owned()))
+}
+
 impl From<RawFact> for Fact {
     fn from(raw: RawFact) -> Self {
         raw.decode().unwrap_or(Self::Unknown(raw))
@@ -172,6 +175,9 @@ impl From<Fact> for RawFact {
             }
             Fact::ClosedChannel { broker, name, holds } => {
                 Self::new("~closed", format!("{broker} {name}"), flag(holds))
+            }
+            Fact::RoutedByPeer { channel, peer, holds } => {
+                Self::new("~routed", format!("{peer} {channel}"), flag(holds))
             }
             Fact::Delegation(delegation) => {
                 Self::new("~leaf", "delegation", delegation.as_ref().map(to_json))

@@ -92,6 +92,15 @@ pub enum Fact {
         /// Whether the fact holds.
         holds: bool,
     },
+    /// A peer has a remote join or an interest setting for a channel, which holds while that peer is offline (INT-18).
+    RoutedByPeer {
+        /// The channel.
+        channel: String,
+        /// The peer.
+        peer: BrokerId,
+        /// Whether the fact holds.
+        holds: bool,
+    },
     /// At a leaf: the publications that one hub alone gets (NET-1507).
     Delegation(Option<Delegation>),
     /// A subscription no longer waits for its unreachable home. This holds until the home returns or is replaced.

@@ -27,7 +27,7 @@ macro_rules! names {
 names! {
     Configured, Compatibility, ClockSteps, FileUsers, Disowned, Resends, RefusedPeer, Replaced, Rebuilt, Backfilled,
     HubFilter, Delegation, HomeResolved, MqiAttributes, Advertised, Instances, Delayed, UserIdentity, Leftover, Missed,
-    TemporaryQueue, Suspended, KnownLink, ClosedChannel
+    TemporaryQueue, Suspended, KnownLink, ClosedChannel, RoutedByPeer
 }
 
 fn queue(name: &str, json: &str) -> Fact {
@@ -135,6 +135,7 @@ fn samples() -> Vec<Fact> {
         Fact::Suspended(true),
         known_link(hub),
         Fact::ClosedChannel { broker: hub, name: "news".into(), holds: true },
+        Fact::RoutedByPeer { channel: "news".into(), peer: hub, holds: true },
     ]
 }
 

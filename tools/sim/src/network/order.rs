@@ -1,6 +1,8 @@
 //! Two hubs and three branches with durable subscribers. Clients at every broker publish, while brokers crash, lines are cut or stall,
 //! and links are stopped or change their cost. Each subscriber must get each publisher's publications once and in order (HI-8).
 //!
+//! With every fourth seed, joins carry the events of one topic as well.
+//!
 //! The features make branches leaves. `deliveries` has the checks, in which a subscription counts as an exclusive queue.
 
 use super::Network;
@@ -14,6 +16,7 @@ use crate::run::Plan;
 use postroad_engine::admin::Request;
 use postroad_model::compatibility::Behaviour;
 use postroad_model::definition::{Definition, LinkSettings};
+use postroad_model::settings::{ChannelSettings, JoinSettings};
 
 pub(super) const NAMES: &[&str] = &["G", "H", "X", "Y", "Z"];
 const BRANCHES: [usize; 3] = [2, 3, 4];
@@ -35,6 +38,8 @@ const TOPICS: [(&str, &[&str]); 3] = [
     ("topic://stock/gold", &["gold-X", "gold-Z"]),
 ];
 
+const JOINED: &str = "stock/gold";
+
 /// Rounds of 5 seconds within which everything must be consumed.
 const PATIENCE: u32 = 24;
 
@@ -46,6 +51,9 @@ pub(super) fn play(network: &mut Network, plan: &Plan) -> Result<(), Violation> 
     if plan.seed.is_multiple_of(3) {
         // A route that is replaced ends after some seconds, and the operator's changes seldom last that long.
         BRANCHES.into_iter().for_each(|branch| define(network, (branch, branch % 2), 5, true));
+    }
+    if plan.seed % 4 == 1 {
+        define_joins(network);
     }
     wait(network, 20)?;
     while network.tally.operations < plan.operations {
@@ -85,6 +93,22 @@ fn define(network: &mut Network, (from, to): (usize, usize), cost: u16, enabled:
     network.note(|| {
         format!("the link from {} to {} has cost {cost}, enabled: {enabled}", NAMES[from], NAMES[to])
     });
+}
+
+/// Defines the channel of a topic that only wildcards match, and joins it along some links.
+fn define_joins(network: &mut Network) {
+    for node in &mut network.nodes {
+        let request = Request::PutChannel { name: JOINED.into(), settings: ChannelSettings::default() };
+        node.push(Input::Admin(Box::new(request)));
+    }
+    for (from, to) in LINKS.into_iter().flat_map(|(one, other)| [(one, other), (other, one)]) {
+        if network.random.one_in(4) {
+            let destination = format!("{JOINED}@{}", NAMES[to]);
+            network.note(|| format!("{} joins {JOINED} to {destination}", NAMES[from]));
+            let settings = JoinSettings { source: JOINED.into(), destination, ..JoinSettings::default() };
+            network.nodes[from].push(Input::Admin(Box::new(Request::CreateJoin { name: None, settings })));
+        }
+    }
 }
 
 fn subscribe(network: &mut Network, at: usize) {

@@ -139,6 +139,8 @@ pub(crate) struct Refused {
     pub(crate) until: u64,
     /// The delay before that, in milliseconds.
     pub(crate) delay: u64,
+    /// It has refused the flow itself, and not a message for which it had no room.
+    pub(crate) is_of_attach: bool,
 }
 
 impl Outflow {

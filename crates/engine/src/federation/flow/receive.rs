@@ -19,7 +19,7 @@ use crate::federation::peer::activemq;
 use crate::federation::peer::connection;
 use crate::federation::peer::connection::Concern;
 use crate::federation::publication::late_subscribers;
-use crate::federation::publication::order::{holds, resends, stamps};
+use crate::federation::publication::order::{barriers, holds, resends, stamps};
 use crate::federation::publication::origin_flags::Mark;
 use crate::federation::publication::rebuilt_broker::Early;
 use crate::federation::publication::subscription::stand_in;
@@ -405,10 +405,13 @@ impl Intake<'_> {
             // Its origin stays unknown: this broker takes it if it is repeated for a subscriber.
             return Ok(());
         }
-        if self.brings_publications()
-            && early.is_none()
-            && let Some(held) = holds::hold(self.broker, store, &event, delivery.repeated_topic.is_some())
-        {
+        let held = match early {
+            Some(_) => None,
+            None if !self.brings_publications() => barriers::hold_joined(self.broker, store, &event),
+            None => barriers::hold_publication(self.broker, store, &event)
+                .or_else(|| holds::hold(self.broker, store, &event, delivery.repeated_topic.is_some())),
+        };
+        if let Some(held) = held {
             return held;
         }
         if self.target.is_none()

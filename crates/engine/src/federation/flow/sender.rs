@@ -210,6 +210,9 @@ fn flow_refused(broker: &mut Broker, key: FlowKey, reason: String) {
         attachment.and_then(|attachment| broker.storage.state.federation.peers.of_conn(attachment.conn));
     let addressed = link.map_or(RETRY_MS.1, |link| link.settings.message_retry_interval.max(RETRY_MS.0));
     let is_counted = are_tries_counted(&broker.storage.state, key);
+    // A neighbour that refuses the target answers the attach, and gives no credit.
+    let consumer = attachment.and_then(|it| broker.clients.consumers.get(it.open?.1));
+    let is_of_attach = consumer.is_none_or(|it| it.limit == 0);
     let flow = &mut broker.storage.state.federation.flows.outflows[key];
     let before = flow.refused.take();
     let is_logged = flow.logged.as_ref().is_some_and(|(text, at)| *text == reason && now < at + RETRY_MS.1);
@@ -219,7 +222,7 @@ fn flow_refused(broker: &mut Broker, key: FlowKey, reason: String) {
     }
     let most = if is_counted { addressed } else { RETRY_MS.1 };
     let delay = before.map_or(RETRY_MS.0, |before| (before.delay * 2).min(most));
-    flow.refused = Some(Refused { reason, until: now.saturating_add(delay), delay });
+    flow.refused = Some(Refused { reason, until: now.saturating_add(delay), delay, is_of_attach });
     let queue = flow.queue;
     if let Some(attachment) = detach(broker, key) {
         if attachment.open.is_none() {
@@ -541,7 +544,7 @@ fn begin_anew(storage: &mut Storage, key: FlowKey, conn: ConnId, stored: u64) {
     let reason = "the peer confirms more messages than this broker has sent".to_owned();
     if let Some(flow) = storage.state.federation.flows.outflows.get_mut(&key) {
         flow.attachment = None;
-        flow.refused = Some(Refused { reason, until: now.saturating_add(delay), delay });
+        flow.refused = Some(Refused { reason, until: now.saturating_add(delay), delay, is_of_attach: false });
     }
     storage.work.schedule(Task::Dispatch(queue));
     wake_links(storage);

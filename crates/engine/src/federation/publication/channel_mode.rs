@@ -5,7 +5,7 @@
 //! A rule with `keep_topic_mode` leaves that to the channel's own interest settings.
 
 use crate::channel::switch_off::{Switch, settings_not_set};
-use crate::federation::publication::forward;
+use crate::federation::publication::{forward, order};
 use crate::federation::routing::channel_switches;
 use crate::join::Join;
 use crate::state::State;
@@ -16,7 +16,8 @@ use postroad_model::address::Kind;
 use postroad_model::compatibility::Behaviour;
 use postroad_model::id::BrokerId;
 use postroad_network::{Key, Wanted};
-use postroad_record::MadeBy;
+use postroad_record::{Fact, MadeBy};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// Subscribers or brokers that a warning names.
@@ -50,7 +51,8 @@ fn cause_of<'s>(state: &'s State, channel: &Store) -> Cause<'s> {
         Cause::Join(join)
     } else {
         let peer = state.federation.publications.routed_by_neighbours.get(&channel.name);
-        peer.copied().map_or(Cause::Unrouted, Cause::Peer)
+        let stored = || stored_peers(state, &channel.name).next().filter(|_| order::is_enabled(state));
+        peer.copied().or_else(stored).map_or(Cause::Unrouted, Cause::Peer)
     }
 }
 
@@ -104,6 +106,15 @@ impl Exchange {
             feeds_peers: routed_entry(state, name).is_none(),
             sends: channel.is_none_or(|it| !Switch::Send.is_off(state, it)),
         }
+    }
+
+    /// The defined channels that have subscribers at any broker, each with the exchange that its last [`review`] found.
+    pub(crate) fn of_subscribed(state: &State) -> impl Iterator<Item = (&Store, Self)> {
+        state.federation.publications.exchanges.iter().filter_map(|(name, exchange)| {
+            let channel = state.store(*state.channels.get(name)?)?;
+            (has_subscribers(channel) || !forward::subscribed_brokers(state, name, true).is_empty())
+                .then_some((channel, *exchange))
+        })
     }
 
     /// Warnings that name the subscribers whom a change since this exchange has cut off.
@@ -211,11 +222,14 @@ pub(crate) fn is_routed_entry(state: &State, name: &str, entry: &Wanted) -> bool
 pub(crate) fn review(storage: &mut Storage, name: &Arc<str>) {
     let State { federation, .. } = &mut storage.state;
     let network = federation.routing.network.as_mut();
-    match network.and_then(|it| Some(it.demand(&Key::Channel(Arc::clone(name))).first()?.broker)) {
-        Some(peer) => drop(federation.publications.routed_by_neighbours.insert(Arc::clone(name), peer)),
+    let demand = network.map(|it| it.demand(&Key::Channel(Arc::clone(name)))).unwrap_or_default();
+    let peers: Vec<BrokerId> = demand.iter().map(|it| it.broker).collect();
+    match peers.first() {
+        Some(&peer) => drop(federation.publications.routed_by_neighbours.insert(Arc::clone(name), peer)),
         None => drop(federation.publications.routed_by_neighbours.remove(name)),
     }
     let before = federation.publications.exchanges.remove(name);
+    store_routing_peers(storage, name, peers.into_iter().collect());
     let Some(&key) = storage.state.channels.get(name) else { return };
     let state = &mut storage.state;
     if may_be_open(state, &state.stores[key]) {
@@ -226,4 +240,42 @@ pub(crate) fn review(storage: &mut Storage, name: &Arc<str>) {
         state.federation.publications.exchanges.insert(Arc::clone(name), now);
     }
     forward::note_topic_channel(storage, key);
+}
+
+fn stored_peers<'s>(state: &'s State, name: &'s str) -> impl Iterator<Item = BrokerId> + 's {
+    let all = &state.facts.routing_peers;
+    let first = (!all.is_empty()).then(|| (name.to_owned(), BrokerId::default()));
+    let from = first.into_iter().flat_map(|first| all.range(first..));
+    from.take_while(move |(channel, _)| channel == name).map(|(_, peer)| *peer)
+}
+
+/// Stores the peers that decide a channel's mode, so that it does not change while they are offline.
+fn store_routing_peers(storage: &mut Storage, name: &str, mut peers: BTreeSet<BrokerId>) {
+    let state = &mut storage.state;
+    let stored: BTreeSet<BrokerId> = stored_peers(state, name).collect();
+    let channel = state.channels.get(name).and_then(|key| state.store(*key));
+    if order::is_enabled(state)
+        && channel.is_some_and(|it| may_be_open(state, it) && !is_routed_here(state, it))
+    {
+        peers.extend(stored.iter().filter(|peer| is_offline(state, **peer)));
+    } else {
+        peers.clear();
+    }
+    for &peer in peers.symmetric_difference(&stored) {
+        storage.record_fact(Fact::RoutedByPeer {
+            channel: name.to_owned(),
+            peer,
+            holds: peers.contains(&peer),
+        });
+    }
+}
+
+/// Whether a peer still has a link here, and has not said what it routes since that was last connected.
+fn is_offline(state: &mut State, peer: BrokerId) -> bool {
+    let federation = &mut state.federation;
+    let network = federation.routing.network.as_mut();
+    let is_heard = network.is_some_and(|it| it.is_neighbour(peer) && it.has_heard(peer));
+    !is_heard
+        && !federation.is_gone(peer)
+        && !federation.is_left_behind(&federation.peers.rosters.name_of(peer))
 }

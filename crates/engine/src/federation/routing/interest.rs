@@ -10,10 +10,11 @@ use crate::channel::switch_off::Switch;
 use crate::federation::Federation;
 use crate::federation::flow::joins;
 use crate::federation::peer::connection::Link;
-use crate::federation::publication::{channel_mode, forward};
+use crate::federation::publication::{channel_mode, forward, order};
 use crate::federation::routing::channel_switches;
 use crate::join;
-use crate::join::{Join, lifecycle};
+use crate::join::lifecycle::Lifecycle;
+use crate::join::{Join, Stop, lifecycle};
 use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;
@@ -113,6 +114,8 @@ enum Deed {
     Begin(Arc<str>, Standing, Option<String>),
     /// Keep a join, for this reason and with this filter; `None`: with the one that it has.
     Keep(JoinKey, Standing, Option<Option<String>>),
+    /// Let a join forward its backlog, and no new events.
+    Drain(JoinKey),
     /// Delete a join, for this reason.
     End(JoinKey, &'static str),
 }
@@ -127,11 +130,11 @@ impl Plan<'_> {
             Deed::Begin(Arc::clone(to), standing_of(wanted), filter_of(self.state, wanted))
         });
         let kept = joins.iter().map(|(to, join)| match self.standing(to, join) {
-            Ok(standing) => Deed::Keep(
-                join.key,
-                standing,
-                self.wanted.get(*to).map(|wanted| filter_of(self.state, wanted)),
-            ),
+            Ok(standing) => {
+                let filter = self.wanted.get(*to).map(|wanted| filter_of(self.state, wanted));
+                Deed::Keep(join.key, standing, filter.or_else(|| join.is_leftover().then_some(None)))
+            }
+            Err(_) if self.owes_backlog(to, join) => Deed::Drain(join.key),
             Err(reason) => Deed::End(join.key, reason),
         });
         kept.chain(begun).collect()
@@ -140,6 +143,20 @@ impl Plan<'_> {
     fn sends(&self, to: &str) -> bool {
         let is_on = is_told_of(self.channel) && channel_switches::sends_to(self.state, self.channel, to);
         is_on && self.state.may_hear(to, &self.channel.name)
+    }
+
+    /// Whether a durable subscriber is owed the events from before `can_send` was cleared. Only an explicit `false` or an ACL
+    /// entry withholds them (INT-8).
+    fn owes_backlog(&self, to: &str, join: &Join) -> bool {
+        let state = self.state;
+        let is_durable = matches!(
+            state.federation.routing.interest.standing(join.key).0,
+            Standing::Wanted { durable: true } | Standing::Away(None) | Standing::Back(_, None)
+        );
+        (join.is_leftover() || (is_durable && order::is_enabled(state) && !self.sends(to)))
+            && is_told_of(self.channel)
+            && !Switch::Send.is_off(state, self.channel)
+            && state.may_hear(to, &self.channel.name)
     }
 
     /// Why a join stands from now on, or why it ends (INT-7, INT-8, INT-9).
@@ -233,14 +250,41 @@ pub(crate) fn follow_interest(broker: &mut Broker) -> bool {
                 Deed::Keep(join, standing, filter) => {
                     keep_interest(&mut broker.storage, join, &name, standing, filter);
                 }
-                Deed::End(..) if broker.storage.state.runtime.is_half_applied => {
+                Deed::End(..) | Deed::Drain(_) if broker.storage.state.runtime.is_half_applied => {
                     broker.storage.state.federation.routing.interest.put_off.insert(Arc::clone(&name));
                 }
+                Deed::Drain(join) => drain_interest(&mut broker.storage, join),
                 Deed::End(join, reason) => end_interest(broker, join, reason),
             }
         }
     }
     true
+}
+
+fn drain_interest(storage: &mut Storage, key: JoinKey) {
+    let Some(join) = storage.state.joins.get(&key).filter(|join| !join.is_leftover()) else { return };
+    let (channel, to) = (&join.settings.source, join.interested.as_deref().unwrap_or_default());
+    tracing::info!(%channel, %to, "forwarding a channel to a peer ends after the events that are waiting");
+    let settings = Lifecycle::encode_leftover(&join.settings);
+    lifecycle::record_altered(storage, key, settings);
+    let log = storage.topic_log();
+    let next = storage.state.stores[log].next_id;
+    storage.state.federation.publications.order.stamps.forget_latest(next);
+}
+
+/// The neighbours whose publications must wait for the backlog of a channel whose `can_send` was cleared. They don't wait for a
+/// backlog that the neighbour refuses, or that waits for publications itself.
+pub(crate) fn draining_to(state: &State) -> impl Iterator<Item = &str> {
+    let is_refused = |queue| {
+        let mut flows = state.federation.flows.outflows.of_queue(queue);
+        flows.any(|flow| flow.refused.as_ref().is_some_and(|it| it.is_of_attach))
+    };
+    let leftovers = state.join_index.leftovers.iter().filter_map(|key| state.joins.get(key));
+    leftovers
+        .filter(move |it| {
+            it.stop != Some(Stop::Predecessor) && !joins::join_queue(state, it.key).is_some_and(is_refused)
+        })
+        .filter_map(|it| it.interested.as_deref())
 }
 
 fn end_interest(broker: &mut Broker, key: JoinKey, reason: &str) {

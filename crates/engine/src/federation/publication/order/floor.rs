@@ -6,15 +6,17 @@
 use super::{holds, own_sequence, stamps};
 use crate::broker::Broker;
 use crate::command::ConnId;
+use crate::federation::flow::joins;
 use crate::federation::peer::connection::Link;
 use crate::federation::publication::custody;
 use crate::federation::publication::receipts::{MAX_PATH, next_towards};
+use crate::federation::routing::interest;
 use crate::federation::routing::offline_rosters::{Word, say};
 use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::role::kept_queue;
-use postroad_model::id::BrokerId;
+use postroad_model::id::{BrokerId, EventId};
 use postroad_network::Feature;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -36,6 +38,10 @@ pub(crate) struct Floor {
 /// The requests whose last reply was below their sequence number, by receiver. Each receipt may raise the floor.
 #[derive(Debug, Default)]
 pub(super) struct OpenRequests(BTreeMap<BrokerId, Floor>);
+
+/// At a leaf, for each hub: a sequence number that it has asked for, and the next id of the hub's queue at that time.
+#[derive(Debug, Default)]
+pub(super) struct LeafMarks(BTreeMap<BrokerId, (u64, EventId)>);
 
 /// Asks an entry broker whether publications up to `sequence` may be delivered.
 pub(super) fn request(storage: &mut Storage, entry: BrokerId, sequence: u64) {
@@ -99,6 +105,12 @@ pub(crate) fn reply(broker: &mut Broker, receiver: BrokerId) -> Vec<BrokerId> {
     }
     let state = &mut broker.storage.state;
     let mut floor = request.sequence.min(stamps::first_uncopied(state, receiver).unwrap_or(u64::MAX));
+    let name = state.federation.peers.rosters.name_of(receiver);
+    if interest::draining_to(state).any(|to| to == name) {
+        floor = 0;
+    } else if state.federation.is_leaf() {
+        floor = floor.min(floor_of_leaf(state, (receiver, &name), request.sequence));
+    }
     let mut awaited = Vec::new();
     for (kept_for, queue) in custody::kept_queues(state) {
         let rosters = &state.federation.peers.rosters.all;
@@ -116,6 +128,23 @@ pub(crate) fn reply(broker: &mut Broker, receiver: BrokerId) -> Vec<BrokerId> {
     }
     hear_reply(&mut broker.storage, Floor { sequence: floor, ..request });
     awaited
+}
+
+/// A leaf's publications have no stamps. Those below a sequence number have arrived once the hub has emptied its queue up to the
+/// place that was last when it asked.
+fn floor_of_leaf(state: &mut State, (hub, name): (BrokerId, &str), sequence: u64) -> u64 {
+    let Some(join) = custody::topic_join(state, name) else { return sequence };
+    let Some(queue) = joins::join_queue(state, join.key).and_then(|key| state.store(key)) else {
+        return sequence;
+    };
+    let uncopied = state.stores[join.source].log.first_from(state.join_position(join.key));
+    let now = (uncopied.map_or(sequence, |it| it.event().id.min(sequence)), queue.next_id);
+    let first = queue.log.first().map(|it| it.event().id);
+    let marks = &mut state.federation.publications.order.leaf_marks.0;
+    let mark = marks.remove(&hub).filter(|_| first.is_some()).unwrap_or(now);
+    let has_passed = first.is_none_or(|first| first >= mark.1);
+    marks.insert(hub, if has_passed { now } else { mark });
+    if has_passed { mark.0 } else { 0 }
 }
 
 /// The lowest sequence number in a queue of kept publications. An `heir` is owed only those that its own roster wants.

@@ -1,5 +1,6 @@
 //! The receiver's part: publications wait in the queue `$held/ENTRY` while an earlier one for a durable subscriber here is missing.
 
+use super::barriers::{self, barrier_of};
 use super::{floor, is_enabled, stamp_of};
 use crate::admin::BlockedView;
 use crate::broker::Broker;
@@ -23,7 +24,7 @@ use crate::topic::publish::place_by_topic;
 use crate::traffic;
 use postroad_model::definition::{LinkSettings, PolicyTarget};
 use postroad_model::id::{BrokerId, EventId, Origin, StoreKey};
-use postroad_model::provenance::{Digest, Previous};
+use postroad_model::provenance::{Barrier, Digest, Previous};
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::settings::StoreType;
 use postroad_record::{Component, Removal, StoredEvent};
@@ -41,6 +42,10 @@ struct Hold {
     waiting: BTreeSet<(u64, EventId)>,
     /// The origins of those that wait, which the entry broker need not resend.
     origins: BTreeSet<Origin>,
+    /// The origins of those that wait at a barrier. The entry broker must still send its own copies.
+    joined: BTreeSet<Origin>,
+    /// For each channel, the place in `waiting` of the last event of a join.
+    last_joined: BTreeMap<String, (u64, EventId)>,
     /// No publication below this sequence number is still to come.
     floor: u64,
     /// The end of the request for the floor that is not fully answered.
@@ -49,6 +54,8 @@ struct Hold {
     since: u64,
     /// The latest tries that found a channel full.
     channel_wait: Option<ChannelWait>,
+    /// The first one is due, and its store is full.
+    lacks_room: bool,
 }
 
 /// The holds, by their entry brokers.
@@ -61,16 +68,28 @@ impl Hold {
             entry,
             waiting: BTreeSet::new(),
             origins: BTreeSet::new(),
+            joined: BTreeSet::new(),
+            last_joined: BTreeMap::new(),
             floor: 0,
             asked: None,
             since,
             channel_wait: None,
+            lacks_room: false,
         }
     }
 
     fn add(&mut self, id: EventId, event: &StoredEvent) {
-        self.waiting.insert((stamp_of(event).map_or(0, |stamp| stamp.sequence), id));
-        self.origins.extend(origin_of(event));
+        let sequence = barrier_of(event).map(|it| it.sequence).or_else(|| Some(stamp_of(event)?.sequence));
+        let place = (sequence.unwrap_or(0), id);
+        self.waiting.insert(place);
+        match barriers::held_for(event) {
+            Some(channel) => _ = self.last_joined.insert(channel.to_owned(), place),
+            None => self.origins_like(event).extend(origin_of(event)),
+        }
+    }
+
+    fn origins_like(&mut self, event: &StoredEvent) -> &mut BTreeSet<Origin> {
+        if barrier_of(event).is_some() { &mut self.joined } else { &mut self.origins }
     }
 
     fn last(&self) -> u64 {
@@ -80,6 +99,10 @@ impl Hold {
 
 fn origin_of(event: &StoredEvent) -> Option<Origin> {
     event.extra.as_ref()?.origin
+}
+
+fn topic_in_hold(event: &StoredEvent) -> &str {
+    topic_of(event).map(|topic| &**topic).or_else(|| barriers::held_for(event)).unwrap_or_default()
 }
 
 const fn holds(state: &mut State) -> &mut BTreeMap<Digest, Hold> {
@@ -98,7 +121,7 @@ pub(crate) fn on_start(storage: &mut Storage) {
 }
 
 /// Whether `$topics` or the store of its topic has taken a publication.
-fn has_taken(state: &State, store: StoreKey, origin: Origin) -> bool {
+pub(super) fn has_taken(state: &State, store: StoreKey, origin: Origin) -> bool {
     let origin = rebuilt_broker::late_origin(state, origin).unwrap_or(origin);
     state.has_publication(origin) || state.stores[store].origins.judge(origin) == Verdict::Duplicate
 }
@@ -124,7 +147,8 @@ pub(crate) fn hold(
     is_resent: bool,
 ) -> Option<Result<(), Refusal>> {
     let state = &broker.storage.state;
-    let (stamp, origin) = (stamp_of(event).filter(|_| is_enabled(state))?, origin_of(event)?);
+    let stamp = stamp_of(event).filter(|_| is_enabled(state) && barrier_of(event).is_none())?;
+    let origin = origin_of(event)?;
     let is_next = has_predecessors(state, store, event)?;
     let hold = state.federation.publications.order.holds.0.get(&stamp.entry);
     let is_behind = hold.and_then(|it| it.waiting.first()).is_some_and(|(first, _)| *first <= stamp.sequence);
@@ -137,36 +161,69 @@ pub(crate) fn hold(
     if hold.is_some_and(|it| it.origins.contains(&origin) && !lacks_mark(state, it, event)) {
         return Some(Ok(()));
     }
-    if let Some(full) = hold.filter(|it| is_behind && !is_resent && it.waiting.len() >= MAX_HELD) {
+    if let Some(full) = hold.filter(|it| is_behind && !is_resent && it.origins.len() >= MAX_HELD) {
         let text = format!("{MAX_HELD} publications are already waiting for an earlier one");
         return Some(Err(Refusal::new(Code::QueueFull, held_queue(full.entry), text)));
     }
+    let entry = entry_in_hold(state, stamp.entry).or_else(|| known_entry(state, stamp.entry))?;
+    let held = wait(broker, entry, store, event);
+    if is_resent && held.is_ok() {
+        Mark::Repeated.set_here(&mut broker.storage, origin);
+    }
+    Some(held)
+}
+
+/// The entry broker with this digest, if its publications are waiting.
+pub(super) fn entry_in_hold(state: &State, entry: Digest) -> Option<BrokerId> {
+    state.federation.publications.order.holds.0.get(&entry).map(|it| it.entry)
+}
+
+/// The other broker with this digest, if it has a roster.
+pub(super) fn known_entry(state: &State, entry: Digest) -> Option<BrokerId> {
     let mut others = state.federation.peers.rosters.all.keys().copied().filter(|id| id.0 != state.broker_id);
-    let entry =
-        hold.map(|it| it.entry).or_else(|| others.find(|id| Digest::of_broker(*id) == stamp.entry))?;
+    others.find(|id| Digest::of_broker(*id) == entry)
+}
+
+/// Stores an event for `store` in the hold of an entry broker.
+pub(super) fn wait(
+    broker: &mut Broker,
+    entry: BrokerId,
+    store: StoreKey,
+    event: &StoredEvent,
+) -> Result<(), Refusal> {
+    let state = &broker.storage.state;
     let facts = Facts {
         stays_on_disk: state.stores[store].store_type() == StoreType::Persistent,
         ..Facts::of(event)
     };
-    let (now, queue) = (state.now.mono, custody::own_queue(&mut broker.storage, &held_queue(entry)));
-    holds(&mut broker.storage.state).entry(stamp.entry).or_insert_with(|| Hold::new(entry, now));
-    broker.storage.work.schedule(Task::Talk);
-    if let Err(refusal) =
-        broker.admit(queue, Source::Forwarded, &Candidate::new(Body::Held(event.body), &facts))
-    {
-        return Some(Err(refusal));
-    }
-    if is_resent {
-        Mark::Repeated.set_here(&mut broker.storage, origin);
-    }
-    let (state, mut extra) = (&broker.storage.state, event.extra.clone());
-    if let Some(extra) = extra.as_mut().filter(|_| state.fanout.log != Some(store)) {
+    let mut extra = event.extra.clone();
+    if let Some(extra) = extra.as_mut().filter(|it| it.topic.is_some() && state.fanout.log != Some(store)) {
         // The channel may leave the topic mode meanwhile, and the entry broker will not resend a held publication.
         Arc::make_mut(extra).provenance.set_for_channel(BrokerId(state.broker_id));
     }
+    let (now, queue) = (state.now.mono, custody::own_queue(&mut broker.storage, &held_queue(entry)));
+    let digest = Digest::of_broker(entry);
+    holds(&mut broker.storage.state).entry(digest).or_insert_with(|| Hold::new(entry, now));
+    broker.storage.work.schedule(Task::Talk);
+    broker.admit(queue, Source::Forwarded, &Candidate::new(Body::Held(event.body), &facts))?;
     let id = broker.store_event(queue, event.body, &facts, extra);
-    holds(&mut broker.storage.state).get_mut(&stamp.entry)?.add(id, event);
-    Some(Ok(()))
+    holds(&mut broker.storage.state).entry(digest).and_modify(|hold| hold.add(id, event));
+    Ok(())
+}
+
+/// Whether a publication waits at a barrier of this entry broker.
+pub(super) fn has_joined_copy(state: &State, entry: Digest, origin: Origin) -> bool {
+    state.federation.publications.order.holds.0.get(&entry).is_some_and(|it| it.joined.contains(&origin))
+}
+
+/// The barrier of the last event of a join that waits for a channel. While a channel is full, further ones stay at the neighbour.
+pub(super) fn last_for_channel(state: &State, channel: &str) -> Option<Result<Barrier, Refusal>> {
+    state.federation.publications.order.holds.0.iter().find_map(|(&entry, hold)| {
+        let &(sequence, _) = hold.last_joined.get(channel).filter(|place| hold.waiting.contains(place))?;
+        let full =
+            || Refusal::new(Code::QueueFull, held_queue(hold.entry), "earlier events are waiting for room");
+        Some((!hold.lacks_room).then_some(Barrier { entry, sequence, is_of_leaf: false }).ok_or_else(full))
+    })
 }
 
 /// Whether a resent publication is marked for a channel here, and the copy that waits is not. Both must wait then.
@@ -231,8 +288,8 @@ fn end_wait_if_due(state: &mut State, queue: StoreKey, hold: &mut Hold) {
     let Some(&(_, first)) = hold.waiting.first().filter(|(sequence, _)| *sequence > hold.floor) else {
         return;
     };
-    let topic = state.stores[queue].log.get(first).and_then(|entry| topic_of(entry.event()));
-    let policies = state.policy_index().matching(PolicyTarget::Subscription, topic.map_or("", |it| it));
+    let topic = state.stores[queue].log.get(first).map_or("", |entry| topic_in_hold(entry.event()));
+    let policies = state.policy_index().matching(PolicyTarget::Subscription, topic);
     let of_policy = policies.iter().find_map(|policy| policy.settings.values.get("order_timeout")?.as_u64());
     let timeout = of_policy.unwrap_or(state.settings.defaults.queue.forwarding.order_timeout);
     let reason = if timeout > 0 && state.now.mono.saturating_sub(hold.since) >= timeout {
@@ -249,6 +306,7 @@ fn end_wait_if_due(state: &mut State, queue: StoreKey, hold: &mut Hold) {
 
 /// `None` if the first publication goes on waiting, or there is none.
 fn release_first(broker: &mut Broker, queue: StoreKey, hold: &mut Hold) -> Option<()> {
+    hold.lacks_room = false;
     let &(sequence, id) = hold.waiting.first()?;
     let state = &broker.storage.state;
     // It is gone if it has expired or was purged.
@@ -256,16 +314,24 @@ fn release_first(broker: &mut Broker, queue: StoreKey, hold: &mut Hold) -> Optio
         let event = state.stores[queue].corrected(entry.event());
         let (origin, log) = (origin_of(&event), broker.storage.topic_log());
         let state = &broker.storage.state;
-        let (store, event) = place_by_topic(state, log, event);
+        let channel = barriers::held_for(&event).map(|name| state.channels.get(name).copied());
+        let (store, event) = place_by_topic(state, channel.flatten().unwrap_or(log), event);
+        let is_taken = origin.is_some_and(|origin| has_taken(state, store, origin));
         let is_due = sequence <= hold.floor
-            || has_predecessors(state, store, &event).unwrap_or(true)
-            || origin.is_some_and(|origin| has_taken(state, store, origin));
+            || (barrier_of(&event).is_none() && has_predecessors(state, store, &event).unwrap_or(true))
+            || is_taken;
         if !is_due || !broker.load_or_wait(queue, id, Task::Talk) {
             return None;
         }
-        publish(broker, (log, store), &event, &mut hold.channel_wait)?;
+        let event = if channel.is_some() { barriers::released(event) } else { event };
+        // A join's event goes with its deleted channel. In `$topics`, its repetition would make this the publication's entry broker.
+        let is_dropped = channel == Some(None) || (is_taken && store == log && barrier_of(&event).is_some());
+        if !is_dropped && publish(broker, (log, store), &event, &mut hold.channel_wait).is_none() {
+            hold.lacks_room = true;
+            return None;
+        }
+        origin.filter(|_| channel.is_none()).inspect(|origin| _ = hold.origins_like(&event).remove(origin));
         broker.take_out(queue, &[id], Removal::Forwarded);
-        origin.inspect(|origin| _ = hold.origins.remove(origin));
     }
     hold.waiting.pop_first();
     hold.since = broker.storage.state.now.mono;
@@ -273,10 +339,22 @@ fn release_first(broker: &mut Broker, queue: StoreKey, hold: &mut Hold) -> Optio
 }
 
 /// Notes a try that found a channel full, and says whether the publication may go on waiting, as it would on its link (ARR-8).
+/// A join's event waits without limit.
 fn may_wait(state: &State, event: &StoredEvent, wait: &mut Option<ChannelWait>) -> bool {
+    if topic_of(event).is_none() {
+        return true;
+    }
     let default = LinkSettings::default();
     let link = parked::link_of(state, event).map_or(&default, |link| &*link.settings);
     !wait.insert(ChannelWait::with_try(*wait, link, state.now.mono, event.id)).is_over(link)
+}
+
+/// Whether a join has stored a copy with a barrier in the channel of its topic.
+fn is_in_channel(state: &State, event: &StoredEvent) -> bool {
+    let channel = barrier_of(event).and_then(|_| state.store(*state.channels.get(topic_of(event)?)?));
+    channel
+        .zip(origin_of(event))
+        .is_some_and(|(channel, origin)| channel.origins.judge(origin) == Verdict::Duplicate)
 }
 
 /// Stores a publication as its flow would have. `None` if it must wait for room.
@@ -287,6 +365,8 @@ fn publish(
     wait: &mut Option<ChannelWait>,
 ) -> Option<()> {
     let refusal = match broker.arrive(store, &mut event.clone()) {
+        // Its channel has counted it.
+        Arrival::Stored(_) if store == log && is_in_channel(&broker.storage.state, event) => return Some(()),
         Arrival::Stored(_) => {
             let state = &mut broker.storage.state;
             traffic::count_received(
@@ -296,7 +376,7 @@ fn publish(
                 &BodySource::Held(event.body),
                 &Facts::of(event),
             );
-            if state.federation.peers.rosters.has_predecessor {
+            if state.federation.peers.rosters.has_predecessor && topic_of(event).is_some() {
                 let is_resent =
                     origin_of(event).is_some_and(|origin| Mark::Repeated.is_set_here(state, origin));
                 late_subscribers::keep(broker, event, is_resent);
@@ -318,10 +398,11 @@ fn publish(
     let component = Component::Broker(&from.unwrap_or_default()).into();
     let cause =
         Cause { code: refusal.code, text: refusal.message, component, named_object: None, annotations: None };
-    let (letters, topic) = (broker.storage.dead_letter_queue(), topic_of(event).cloned().unwrap_or_default());
+    let topic = Arc::clone(topic_of(event).unwrap_or(&broker.storage.state.stores[store].name));
+    let letters = broker.storage.dead_letter_queue();
     broker.store_dead_letter(letters, store, event, &topic, &cause).then_some(())?;
     tracing::warn!(dest = %topic, reason = %cause.code, "a message from a peer was dead-lettered");
-    if store != log {
+    if store != log && topic_of(event).is_some() {
         // It still goes to filters and other brokers. If these refuse it as well, it is a dead letter already.
         broker.arrive(log, &mut event.clone());
     }
@@ -363,6 +444,9 @@ pub(crate) fn views(state: &State) -> impl Iterator<Item = BlockedView> {
         queue: held_queue(hold.entry),
         waiting: hold.waiting.len() as u64,
         waited_ms: state.now.mono.saturating_sub(hold.since),
-        reason: reason(state, hold.entry),
+        reason: match hold.lacks_room {
+            true => "the channel of the first event is full".to_owned(),
+            false => reason(state, hold.entry),
+        },
     })
 }

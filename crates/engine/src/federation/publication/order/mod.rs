@@ -2,8 +2,9 @@
 //!
 //! The entry broker `stamps` a publication with its predecessor for each durable filter. A receiver that lacks a predecessor lets the
 //! publication wait in `holds`, and asks the entry broker for the `floor`: the oldest publication that it still keeps for the receiver.
-//! `receipts` resends what is missing, and `resends` tracks that.
+//! `receipts` resends what is missing, and `resends` tracks that. `barriers` keep the copies that joins make from overtaking.
 
+pub(crate) mod barriers;
 pub(crate) mod floor;
 pub(crate) mod holds;
 pub(crate) mod resends;
@@ -21,6 +22,7 @@ pub(crate) struct Order {
     pub(crate) stamps: stamps::Stamps,
     holds: holds::Holds,
     requests: floor::OpenRequests,
+    leaf_marks: floor::LeafMarks,
 }
 
 pub(crate) const fn is_enabled(state: &State) -> bool {

@@ -6,6 +6,7 @@
 use super::{is_enabled, own_digest, own_sequence, stamp_in};
 use crate::broker::Broker;
 use crate::federation::publication::{custody, duplicates, mode_change, origin};
+use crate::federation::routing::interest;
 use crate::state::State;
 use crate::topic::settings;
 use postroad_model::id::{BrokerId, EventId, Origin, StoreKey};
@@ -46,6 +47,21 @@ impl Stamps {
         } else if let Some(digest) = self.filters.remove(filter) {
             self.latest.remove(&digest);
         }
+    }
+
+    pub(super) fn has_filters(&self) -> bool {
+        !self.filters.is_empty()
+    }
+
+    /// Whether a filter matches a topic's name in the network.
+    pub(super) fn is_kept(&self, topic: &str) -> bool {
+        self.filters.matching(topic).next().is_some()
+    }
+
+    /// Events that are no publications are on their way to a durable subscriber. Its next publication must ask for the floor.
+    pub(crate) fn forget_latest(&mut self, next: u64) {
+        self.latest.clear();
+        self.forgotten_below = Some(next);
     }
 
     /// Makes a publication the latest of its filters, and returns those before.
@@ -204,11 +220,13 @@ pub(crate) fn review(state: &mut State) {
     let Some(log) = state.fanout.log.and_then(|log| state.store(log)) else { return };
     let needed = log.joins_out.iter().map(|join| state.join_position(*join)).min().unwrap_or(EventId::MAX);
     let forgotten_below = state.federation.publications.order.stamps.forgotten_below.filter(|below| {
-        custody::kept_queues(state).into_iter().any(|(broker, queue)| {
-            let oldest = state.stores[queue].log.first();
-            oldest.is_some_and(|it| own_sequence(state, it.event()).is_none_or(|sequence| sequence < *below))
-                || first_uncopied(state, broker).is_some_and(|id| id < *below)
-        })
+        interest::draining_to(state).next().is_some()
+            || custody::kept_queues(state).into_iter().any(|(broker, queue)| {
+                let oldest = state.stores[queue].log.first();
+                oldest.is_some_and(|it| {
+                    own_sequence(state, it.event()).is_none_or(|sequence| sequence < *below)
+                }) || first_uncopied(state, broker).is_some_and(|id| id < *below)
+            })
     });
     let stamps = &mut state.federation.publications.order.stamps;
     stamps.forgotten_below = forgotten_below;
