@@ -438,6 +438,12 @@ fn joins_keep_the_order_of_publications() {
     }
 }
 
+/// A hub's event waited behind that of a leaf, and lost its own barrier.
+#[test]
+fn two_joins_to_one_channel_keep_their_barriers() {
+    passes(network::run_order, Plan { operations: 400, ..of_seed(10_600_425, PLAN) });
+}
+
 /// A follower of three in seed 48, and a synchronous standby in seed 49.
 #[test]
 fn compaction_leaves_a_full_member_the_room_for_a_checkpoint() {

@@ -117,7 +117,7 @@ pub(crate) fn hold_publication(
 }
 
 /// Lets a join's event wait on its way into a channel whose subscribers get publications too, or through which a leaf's events
-/// go on. Later events of joins wait behind it, whatever the channel's mode is by then. `None` if it need not wait.
+/// go on. Later events of that join wait behind it, whatever the channel's mode is by then. `None` if it need not wait.
 pub(crate) fn hold_joined(
     broker: &mut Broker,
     store: StoreKey,
@@ -141,18 +141,14 @@ pub(crate) fn hold_joined(
             && (is_mixed || gets_new_barrier())
             && extra.origin.is_some_and(|origin| !holds::has_taken(state, store, origin))
     });
-    let barrier = match holds::last_for_channel(state, &channel.name) {
+    let (name, mut extra) = (channel.name.to_string(), extra.clone());
+    let entry = match holds::entry_for_join(state, &(name.clone(), extra.provenance.last_store())) {
+        Some(Ok(entry)) => entry,
         Some(Err(full)) => return Some(Err(full)),
-        Some(Ok(last)) => {
-            own.filter(|it| it.entry == last.entry && it.sequence > last.sequence).unwrap_or(last)
-        }
-        None => own?,
+        None => entry_of(state, store, event, own?)?,
     };
-    let mut extra = extra.clone();
-    extra.provenance.set_barrier(Some(barrier));
     Arc::make_mut(extra.transit.get_or_insert_default()).destination =
-        Some(Destination { store: channel.name.to_string(), broker: state.settings.name.clone() });
-    let entry = entry_of(state, store, event, barrier)?;
+        Some(Destination { store: name, broker: state.settings.name.clone() });
     Some(holds::wait(broker, entry, store, &StoredEvent { extra: Some(Arc::new(extra)), ..event.clone() }))
 }
 
@@ -162,10 +158,9 @@ pub(super) fn held_for(event: &StoredEvent) -> Option<&str> {
     Some(&extra.transit.as_ref()?.destination.as_ref()?.store)
 }
 
-/// Such an event as its channel gets it. It has passed its barrier.
+/// Such an event as its channel gets it. It keeps its barrier for `$topics` and for further joins.
 pub(super) fn released(mut event: StoredEvent) -> StoredEvent {
     if let Some(extra) = event.extra.as_mut().map(Arc::make_mut) {
-        extra.provenance.set_barrier(None);
         extra.transit.iter_mut().for_each(|transit| Arc::make_mut(transit).destination = None);
     }
     event

@@ -23,8 +23,8 @@ use crate::store::role::{HELD_QUEUE, held_queue};
 use crate::topic::publish::place_by_topic;
 use crate::traffic;
 use postroad_model::definition::{LinkSettings, PolicyTarget};
-use postroad_model::id::{BrokerId, EventId, Origin, StoreKey};
-use postroad_model::provenance::{Barrier, Digest, Previous};
+use postroad_model::id::{BrokerId, EventId, Origin, StoreKey, StoreUid};
+use postroad_model::provenance::{Digest, Previous};
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::settings::StoreType;
 use postroad_record::{Component, Removal, StoredEvent};
@@ -33,6 +33,9 @@ use std::sync::Arc;
 
 /// The publications of one entry broker that wait at most. Later ones stay at the neighbour, as when `$topics` is full.
 const MAX_HELD: usize = 10_000;
+
+/// The name of the channel to which a join leads, and the join's source.
+type JoinEnds = (String, Option<StoreUid>);
 
 /// The publications of one entry broker that wait.
 #[derive(Debug)]
@@ -44,8 +47,8 @@ struct Hold {
     origins: BTreeSet<Origin>,
     /// The origins of those that wait at a barrier. The entry broker must still send its own copies.
     joined: BTreeSet<Origin>,
-    /// For each channel, the place in `waiting` of the last event of a join.
-    last_joined: BTreeMap<String, (u64, EventId)>,
+    /// For each join, the place in `waiting` of its last event.
+    last_joined: BTreeMap<JoinEnds, (u64, EventId)>,
     /// No publication below this sequence number is still to come.
     floor: u64,
     /// The end of the request for the floor that is not fully answered.
@@ -79,13 +82,16 @@ impl Hold {
     }
 
     fn add(&mut self, id: EventId, event: &StoredEvent) {
-        let sequence = barrier_of(event).map(|it| it.sequence).or_else(|| Some(stamp_of(event)?.sequence));
-        let place = (sequence.unwrap_or(0), id);
-        self.waiting.insert(place);
-        match barriers::held_for(event) {
-            Some(channel) => _ = self.last_joined.insert(channel.to_owned(), place),
-            None => self.origins_like(event).extend(origin_of(event)),
-        }
+        let barrier = barrier_of(event).filter(|it| it.entry == Digest::of_broker(self.entry));
+        let sequence = barrier.map(|it| it.sequence).or_else(|| Some(stamp_of(event)?.sequence)).unwrap_or(0);
+        let Some(channel) = barriers::held_for(event) else {
+            self.waiting.insert((sequence, id));
+            return self.origins_like(event).extend(origin_of(event));
+        };
+        let source = event.extra.as_ref().and_then(|extra| extra.provenance.last_store());
+        let last = self.last_joined.entry((channel.to_owned(), source)).or_default();
+        *last = (sequence.max(last.0), id);
+        self.waiting.insert(*last);
     }
 
     fn origins_like(&mut self, event: &StoredEvent) -> &mut BTreeSet<Origin> {
@@ -216,14 +222,13 @@ pub(super) fn has_joined_copy(state: &State, entry: Digest, origin: Origin) -> b
     state.federation.publications.order.holds.0.get(&entry).is_some_and(|it| it.joined.contains(&origin))
 }
 
-/// The barrier of the last event of a join that waits for a channel. While a channel is full, further ones stay at the neighbour.
-pub(super) fn last_for_channel(state: &State, channel: &str) -> Option<Result<Barrier, Refusal>> {
-    state.federation.publications.order.holds.0.iter().find_map(|(&entry, hold)| {
-        let &(sequence, _) = hold.last_joined.get(channel).filter(|place| hold.waiting.contains(place))?;
-        let full =
-            || Refusal::new(Code::QueueFull, held_queue(hold.entry), "earlier events are waiting for room");
-        Some((!hold.lacks_room).then_some(Barrier { entry, sequence, is_of_leaf: false }).ok_or_else(full))
-    })
+/// The entry broker in whose hold events of a join wait. While they wait for room, further ones stay at the neighbour.
+pub(super) fn entry_for_join(state: &State, join: &JoinEnds) -> Option<Result<BrokerId, Refusal>> {
+    let mut holds = state.federation.publications.order.holds.0.values();
+    let hold = holds.find(|it| it.last_joined.get(join).is_some_and(|place| it.waiting.contains(place)))?;
+    let full =
+        || Refusal::new(Code::QueueFull, held_queue(hold.entry), "earlier events are waiting for room");
+    Some((!hold.lacks_room).then_some(hold.entry).ok_or_else(full))
 }
 
 /// Whether a resent publication is marked for a channel here, and the copy that waits is not. Both must wait then.
@@ -261,6 +266,11 @@ pub(crate) fn review(broker: &mut Broker, is_tick: bool) -> bool {
         }
         let before = left;
         while left > 0 && release_first(broker, queue, &mut hold).is_some() {
+            // The publication of a join's event waits at the same barrier.
+            if let Some(again) = holds(&mut broker.storage.state).remove(&digest) {
+                hold.waiting.extend(again.waiting);
+                hold.joined.extend(again.joined);
+            }
             left -= 1;
             broker.storage.work.end_long_step();
         }
