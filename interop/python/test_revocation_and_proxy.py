@@ -36,7 +36,6 @@ def with_tls(broker, more, certificate="tls/broker"):
 
 def connection(broker, port, who):
     context = ssl.create_default_context(cafile=broker.folder / "tls/ca.pem")
-    context.verify_flags &= ~ssl.VERIFY_X509_STRICT
     context.load_cert_chain(broker.folder / f"{who}.pem", broker.folder / f"{who}.key")
     return http.client.HTTPSConnection("127.0.0.1", port, context=context, timeout=10)
 
