@@ -79,7 +79,7 @@ def build(source: str, folder: pathlib.Path) -> str:
     if source.endswith(".cbl"):
         words = ["cobc", "-x", "-fstatic-call", "-fbinary-byteorder=native", f"-I{INSTALLATION}/inc/cobcpy64", "-lmqmcb"]
     else:
-        words = ["cc", "-g", "-Wall", "-Werror", f"-I{INSTALLATION}/inc", "-lmqm_r"]
+        words = ["cc", "-std=c23", "-g", "-Wall", "-Werror", f"-I{INSTALLATION}/inc", "-lmqm_r"]
     subprocess.run([words[0], str(PROGRAMS / source), "-o", program, f"-L{INSTALLATION}/lib64", *words[1:]], check=True)
     return program
 

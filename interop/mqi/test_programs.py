@@ -123,6 +123,15 @@ def test_a_spring_boot_application_asks_an_mqi_service_and_books_with_xa(make_br
     proves("MQI-9", "MQI-11")
 
 
+@pytest.mark.parametrize("standard", ["c89", "c99", "c11", "c17", "c23", "c++98", "c++23"])
+def test_the_headers_compile_in_old_and_new_standards(standard):
+    includes = "".join(f"#include <{header.name}>\n" for header in sorted((INSTALLATION / "inc").glob("*.h")))
+    source = includes + "MQMD md = {MQMD_DEFAULT};\nMQOD od = {MQOD_DEFAULT};\nMQCD cd = {MQCD_CLIENT_CONN_DEFAULT};\n"
+    language = "c++" if "++" in standard else "c"
+    words = ["cc", f"-x{language}", f"-std={standard}", "-Wall", "-Werror", "-fsyntax-only", f"-I{INSTALLATION}/inc", "-"]
+    subprocess.run(words, input=source, text=True, check=True)
+
+
 def test_the_headers_have_what_other_bindings_need(broker, tmp_path):
     run(broker, build("bindings.c", tmp_path))
     proves("MQI-1")

@@ -29,7 +29,7 @@ def test_the_certificates_of_followers_raise_alarms(make_broker):
 
 def test_the_clock_of_a_follower_raises_an_alarm_until_it_is_corrected(make_broker, tmp_path):
     library, source = tmp_path / "shifted_clock.so", pathlib.Path(__file__).parent / "harness/shifted_clock.c"
-    subprocess.run(["cc", "-Wall", "-Werror", "-shared", "-fPIC", source, "-o", library], check=True)
+    subprocess.run(["cc", "-std=c23", "-Wall", "-Werror", "-shared", "-fPIC", source, "-o", library], check=True)
     cluster = Cluster(lambda arguments: make_broker('[cluster]\nfailure_timeout = "3s"', arguments))
     leader, (follower, _) = cluster.leader(), cluster.followers()
     for shift_s, expected in [(7200, {("MEMBER_CLOCK_DIFFERS", "2")}), (0, set())]:

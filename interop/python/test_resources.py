@@ -40,6 +40,7 @@ def test_a_message_that_does_not_fit_on_the_disk_is_refused_and_blocks_nothing(m
 
 
 HANGING_SYNC = """
+#define _GNU_SOURCE
 #include <sys/syscall.h>
 #include <unistd.h>
 int fdatasync(int file) {
@@ -52,7 +53,7 @@ int fdatasync(int file) {
 def test_status_and_metrics_answer_while_the_journal_waits(make_broker):
     broker = make_broker(start=False)
     library = broker.folder / "hang.so"
-    subprocess.run(["cc", "-shared", "-fPIC", "-xc", "-o", library, "-"], input=HANGING_SYNC, text=True, check=True)
+    subprocess.run(["cc", "-std=c23", "-shared", "-fPIC", "-xc", "-o", library, "-"], input=HANGING_SYNC, text=True, check=True)
     broker.program = broker.folder / "wrapped"
     broker.program.write_text(f'#!/bin/sh\nLD_PRELOAD={library} exec {BINARY} "$@"\n')
     broker.program.chmod(0o755)

@@ -1,4 +1,5 @@
 /* What the C programs share. */
+#define _GNU_SOURCE
 #include <cmqc.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -2,13 +2,13 @@
 #include "common.h"
 #include <time.h>
 
-static double now(void) {
+static double now() {
   struct timespec time;
   clock_gettime(CLOCK_MONOTONIC, &time);
   return time.tv_sec + time.tv_nsec / 1e9;
 }
 
-static long resident_kib(void) {
+static long resident_kib() {
   char line[200];
   long size = 0;
   FILE *status = fopen("/proc/self/status", "r");
@@ -18,7 +18,7 @@ static long resident_kib(void) {
   return size;
 }
 
-static void exchange(const char *name, int count, int is_persistent, double *rates) {
+static void exchange(const char *name, int count, bool is_persistent, double *rates) {
   static char data[1024];
   MQCNO cno = {MQCNO_DEFAULT};
   MQPMO pmo = {MQPMO_DEFAULT};
@@ -50,10 +50,10 @@ int main(int count, char **arguments) {
     printf("%.0f %.0f\n", rates[0], rates[1]);
     return 0;
   }
-  exchange("Q", 10, 0, rates);
+  exchange("Q", 10, false, rates);
   long before = resident_kib();
   for (int i = 0; i < atoi(arguments[1]); i++) {
-    exchange("Q", 10, 0, rates);
+    exchange("Q", 10, false, rates);
   }
   printf("%ld\n", (resident_kib() - before) / atoi(arguments[1]));
   return 0;

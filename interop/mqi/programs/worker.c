@@ -1,7 +1,7 @@
 /* Moves messages from IN to OUT, one in each unit of work, and prints a dot for each. It ends at the first failure. */
 #include "common.h"
 
-int main(void) {
+int main() {
   MQHCONN connection;
   MUST(MQCONN, "QM1", &connection);
   MQHOBJ in = open_queue(connection, "IN", MQOO_INPUT_SHARED), out = open_queue(connection, "OUT", MQOO_OUTPUT);

@@ -15,7 +15,7 @@ def with_faulty_disk(broker):
     """Prepare a broker that is not started for `set_fault`."""
     library = broker.folder / "faulty_disk.so"
     source = pathlib.Path(__file__).with_name("faulty_disk.c")
-    subprocess.run(["cc", "-Wall", "-Werror", "-shared", "-fPIC", source, "-o", library], check=True)
+    subprocess.run(["cc", "-std=c23", "-Wall", "-Werror", "-shared", "-fPIC", source, "-o", library], check=True)
     broker.machine = Machine(prefix=("env", f"LD_PRELOAD={library}", f"FAULTY_DISK={broker.folder}"))
     return broker
 

@@ -66,7 +66,8 @@ fn compile(bench: &Bench, sources: &Path) -> Result<PathBuf, String> {
     let (installation, program) = (bench.data.join("mqm"), bench.data.join("speed"));
     mqi::lay_out(bench.workspace, &bench.programs.postroad.with_file_name(mqi::LIBRARY), &installation)?;
     let mut cc = Command::new("cc");
-    cc.arg(sources.join("speed.c")).args(["-O2", "-Iinc", "-Llib64", "-lmqm_r", "-o"]).arg(&program);
+    cc.arg("-std=c23").arg(sources.join("speed.c"));
+    cc.args(["-O2", "-Iinc", "-Llib64", "-lmqm_r", "-o"]).arg(&program);
     run::must(cc.current_dir(installation)).map(|()| program)
 }
 
