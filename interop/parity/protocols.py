@@ -12,7 +12,7 @@ from harness.mqtt import Device
 from proton import int32
 from scenario import PASSWORD
 
-Operation = dict[str, Any]
+type Operation = dict[str, Any]
 # Headers whose values differ from run to run. Only their presence is compared.
 VOLATILE = {"message-id", "ack", "timestamp"}
 # Headers that only one of the brokers adds. The list of differences names them.

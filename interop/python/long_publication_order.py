@@ -34,7 +34,7 @@ STEP = 60
 PATIENCE_S = 120
 
 # The members of a hub, or a leaf alone.
-Site = list[Broker]
+type Site = list[Broker]
 
 
 class Publication(NamedTuple):
@@ -46,7 +46,7 @@ class Publication(NamedTuple):
         return TOPICS[self.number % len(TOPICS)]
 
     @classmethod
-    def parse(cls, body: str) -> "Publication":
+    def parse(cls, body: str) -> Publication:
         return cls(body[0], int(body[1:]))
 
 

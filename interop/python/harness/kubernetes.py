@@ -23,7 +23,7 @@ from harness.launcher import BINARY, ROOT
 from harness.ports import free_ports
 from harness.waiting import eventually
 
-Object = dict[str, Any]
+type Object = dict[str, Any]
 
 NAMESPACE = "/api/v1/namespaces/default"
 # The id for a pod that names none, as OpenShift assigns it.
@@ -38,7 +38,7 @@ OPENER = urllib.request.build_opener(urllib.request.ProxyHandler({}), urllib.req
 class Pod:
     """One pod: a root directory with its volumes, and a process that is restarted when it exits."""
 
-    def __init__(self, cluster: "Kubernetes", manifest: Object) -> None:
+    def __init__(self, cluster: Kubernetes, manifest: Object) -> None:
         self.cluster, self.spec, self.name = cluster, manifest["spec"], manifest["metadata"]["name"]
         (self.container,) = self.spec["containers"]
         self.is_task = self.spec["restartPolicy"] == "Never"
