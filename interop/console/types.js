@@ -2,10 +2,10 @@
 // `node types.js` rewrites the file; `openapi.test.js` fails when it is stale.
 
 import { writeFileSync } from 'node:fs';
-import { fileURLToPath } from 'node:url';
+import { join } from 'node:path';
 import { startAlone } from './network.js';
 
-export const DECLARATIONS = fileURLToPath(new URL('../../crates/console/page/openapi.d.ts', import.meta.url));
+export const DECLARATIONS = join(import.meta.dirname, '../../crates/console/page/openapi.d.ts');
 
 const PRIMITIVES = { string: 'string', integer: 'number', number: 'number', boolean: 'boolean', null: 'null' };
 
@@ -68,7 +68,7 @@ export function declarations(document) {
   ].join('\n');
 }
 
-if (process.argv[1] === fileURLToPath(import.meta.url)) {
+if (import.meta.main) {
   const cleanups = [];
   try {
     const site = await startAlone({ after: (cleanup) => cleanups.push(cleanup) }, '');

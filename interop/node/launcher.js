@@ -6,10 +6,9 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 
-export const ROOT = join(dirname(fileURLToPath(import.meta.url)), '..', '..');
+export const ROOT = join(import.meta.dirname, '..', '..');
 export const BINARY = process.env.POSTROAD_BIN ?? join(ROOT, 'target', 'debug', 'postroad');
 const LAUNCHER = process.env.POSTROAD_LAUNCHER ?? join(dirname(BINARY), 'postroad-launch');
 

@@ -57,7 +57,7 @@ const CHECKS: [Check; 4] = [
             "--pretty",
             "false",
             "--target",
-            "es2023",
+            "es2025",
             "--module",
             "preserve",
         ],
