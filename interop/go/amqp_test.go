@@ -110,12 +110,10 @@ func accept(t *testing.T, receiver *amqp.Receiver, expected ...string) {
 
 // condition is the peer's error condition behind a refused link.
 func condition(err error) amqp.ErrCond {
-	var link *amqp.LinkError
-	if errors.As(err, &link) && link.RemoteErr != nil {
+	if link, ok := errors.AsType[*amqp.LinkError](err); ok && link.RemoteErr != nil {
 		return link.RemoteErr.Condition
 	}
-	var remote *amqp.Error
-	if errors.As(err, &remote) {
+	if remote, ok := errors.AsType[*amqp.Error](err); ok {
 		return remote.Condition
 	}
 	return ""

@@ -1,5 +1,5 @@
 module cookbook
 
-go 1.26
+go 1.27
 
 require github.com/Azure/go-amqp v1.7.0
