@@ -5,6 +5,28 @@ use std::process::Command;
 
 use crate::run;
 
+/// A program that Debian 12 has only in an older version, so the user installs it.
+struct Tool {
+    name: &'static str,
+    /// The oldest version that serves.
+    oldest: &'static str,
+    /// A shell command whose output has the version as its first number.
+    probe: &'static str,
+}
+
+const TEST_TOOLS: &[Tool] = &[
+    Tool { name: "Python", oldest: include_str!("../../.python-version"), probe: "python3 --version" },
+    Tool { name: "JDK", oldest: "25", probe: "javac --version" },
+    Tool { name: "Maven", oldest: "3.10", probe: "mvn --batch-mode --version" },
+];
+
+/// The further tools for `ci`.
+const CI_TOOLS: &[Tool] = &[
+    Tool { name: "Node.js with npm", oldest: "26", probe: "command -v npm > /dev/null && node --version" },
+    Tool { name: "Go", oldest: "1.27", probe: "go version" },
+    Tool { name: "GCC", oldest: "16", probe: "cc -dumpversion" },
+];
+
 /// The Debian packages for `test`, each with a shell command that succeeds where the machine has the thing, whoever installed it.
 const TEST_NEEDS: &[(&str, &str)] = &[
     ("build-essential", "command -v cc && command -v c++ && command -v make"),
@@ -24,8 +46,6 @@ const TEST_NEEDS: &[(&str, &str)] = &[
         "python3-dev",
         "test -f \"$(python3 -c 'import sysconfig as s; print(s.get_path(\"include\"))')/Python.h\"",
     ),
-    ("default-jdk-headless", "command -v javac"),
-    ("maven", "command -v mvn"),
     ("mosquitto-clients", "command -v mosquitto_pub"),
 ];
 
@@ -34,9 +54,6 @@ const CI_NEEDS: &[(&str, &str)] = &[
     ("valgrind", "command -v valgrind"),
     ("libqpid-proton11-dev", "echo '#include <proton/proactor.h>' | cc -E -"),
     ("gnucobol", "command -v cobc"),
-    ("nodejs", "command -v node"),
-    ("npm", "command -v npm"),
-    ("golang-go", "command -v go"),
     ("mosquitto", "command -v mosquitto || test -x /usr/sbin/mosquitto"),
     ("haproxy", "command -v haproxy || test -x /usr/sbin/haproxy"),
     ("slapd", "command -v slapd || test -x /usr/sbin/slapd"),
@@ -63,17 +80,51 @@ const COMPONENTS: [(&str, &str); 2] = [("clippy", "clippy"), ("rustfmt", "fmt")]
 
 /// Installs what is missing for the first tier of tests.
 pub(crate) fn for_test() -> Result<(), String> {
+    require(TEST_TOOLS)?;
     install(TEST_NEEDS)
 }
 
 /// Installs what is missing for all of `ci`. The error names the packages that it may not or can not install.
 pub(crate) fn run() -> Result<(), String> {
+    require(TEST_TOOLS.iter().chain(CI_TOOLS))?;
     for (component, command) in COMPONENTS {
         if !run::answers("cargo", &[command, "--version"]) {
             run::must(Command::new("rustup").args(["component", "add", component]))?;
         }
     }
     install(&[TEST_NEEDS, CI_NEEDS].concat())
+}
+
+/// The error names each tool that is missing or too old.
+fn require<'a>(tools: impl IntoIterator<Item = &'a Tool>) -> Result<(), String> {
+    let lacks: Vec<String> = tools.into_iter().filter_map(Tool::lack).collect();
+    if lacks.is_empty() {
+        return Ok(());
+    }
+    Err(format!("install these for the tests, and put them first in PATH:\n  {}", lacks.join("\n  ")))
+}
+
+impl Tool {
+    /// What is needed and what is there; none if the machine's version serves.
+    fn lack(&self) -> Option<String> {
+        let output = run::output(Command::new("sh").args(["-c", self.probe])).unwrap_or_default();
+        let oldest = self.oldest.trim();
+        let found = match version(&output) {
+            Some(found) if numbers(found) >= numbers(oldest) => return None,
+            found => found.unwrap_or("none"),
+        };
+        Some(format!("{} {oldest} or later (found: {found})", self.name))
+    }
+}
+
+/// The first number of a text, with its dots.
+fn version(text: &str) -> Option<&str> {
+    let mut words = text.split(|it: char| !it.is_ascii_digit() && it != '.');
+    words.find(|word| word.starts_with(|it: char| it.is_ascii_digit()))
+}
+
+fn numbers(version: &str) -> Vec<u32> {
+    version.split('.').map_while(|part| part.parse().ok()).collect()
 }
 
 /// Installs the packages whose probes fail.
@@ -141,5 +192,15 @@ mod tests {
     fn a_package_is_missing_where_its_probe_fails() {
         let needs = [("dash", "command -v sh"), ("nothing", "command -v no-such-program")];
         assert_eq!(missing(&needs), ["nothing"]);
+    }
+
+    #[test]
+    fn a_tool_serves_from_its_oldest_version_on() {
+        let lack = |probe| Tool { name: "Go", oldest: "1.27\n", probe }.lack();
+        for probe in ["echo go version go1.27.5 linux/amd64", "echo go1.27rc1", "echo 1.100", "echo v2.0"] {
+            assert_eq!(lack(probe), None, "{probe}");
+        }
+        assert_eq!(lack("echo go1.9.2").as_deref(), Some("Go 1.27 or later (found: 1.9.2)"));
+        assert_eq!(lack("false").as_deref(), Some("Go 1.27 or later (found: none)"));
     }
 }
