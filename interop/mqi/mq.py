@@ -77,7 +77,9 @@ def build(source: str, folder: pathlib.Path) -> str:
     """Compile a program as the manual says."""
     program = str(folder / pathlib.Path(source).stem)
     if source.endswith(".cbl"):
-        words = ["cobc", "-x", "-fstatic-call", "-fbinary-byteorder=native", f"-I{INSTALLATION}/inc/cobcpy64", "-lmqmcb"]
+        # GnuCOBOL 3.1 declares called programs without their parameters, which C23 forbids.
+        options = ["-x", "-fstatic-call", "-fbinary-byteorder=native", "-A", "-std=gnu17"]
+        words = ["cobc", *options, f"-I{INSTALLATION}/inc/cobcpy64", "-lmqmcb"]
     else:
         words = ["cc", "-std=c23", "-g", "-Wall", "-Werror", f"-I{INSTALLATION}/inc", "-lmqm_r"]
     subprocess.run([words[0], str(PROGRAMS / source), "-o", program, f"-L{INSTALLATION}/lib64", *words[1:]], check=True)
