@@ -41,7 +41,7 @@ const BESIDE: [&str; 8] = [
 ];
 
 /// Files that assert nothing, and that the tests of 0.2 get in today's form: they let the tests run beside each other, and
-/// with Debian's Go and Node.
+/// with today's Go and Node.js.
 const SCAFFOLDING: [&str; 6] = [
     "interop/python/harness/broker.py",
     "interop/python/harness/launcher.py",
@@ -84,8 +84,10 @@ impl Release {
             std::fs::copy(workspace.root().join(file), sources.join(file))
                 .map_err(|e| format!("{file}: {e}"))?;
         }
-        // The tests also run the manual's example scripts, which check their output.
-        ["interop", "docs/examples"].iter().try_for_each(|tests| reword(workspace, &sources.join(tests)))?;
+        // The tests also run the manual's example scripts, which check their output, and its commands that make a CA.
+        ["interop", "docs/examples", "docs/behaviour/tls.md"]
+            .iter()
+            .try_for_each(|tests| reword(workspace, &sources.join(tests)))?;
         let list = workspace.root().join("interop/python/releases").join(self.commit).join("corrected.txt");
         let mut of_python = Vec::new();
         for line in read_list(&list)? {
@@ -134,7 +136,7 @@ fn reword(workspace: &Workspace, tests: &Path) -> Result<(), String> {
             }
         } else if path
             .extension()
-            .is_some_and(|it| ["py", "java", "js", "go", "sh"].iter().any(|known| it == *known))
+            .is_some_and(|it| ["py", "java", "js", "go", "sh", "md"].iter().any(|known| it == *known))
         {
             let code = std::fs::read_to_string(&path).map_err(failed)?;
             let reworded = pairs.iter().fold(code.clone(), |code, (old, new)| code.replace(old, new));
@@ -146,7 +148,7 @@ fn reword(workspace: &Workspace, tests: &Path) -> Result<(), String> {
     Ok(())
 }
 
-/// Takes a test of the console or of Java that a line of `corrected.txt` names out of its file. Node 20 has no option that leaves one out.
+/// Takes a test of the console or of Java that a line of `corrected.txt` names out of its file.
 fn leave_out(line: &str, sources: &Path) -> Result<(), String> {
     let Some((file, title)) = line.split_once(": ").and_then(|(test, _reason)| test.split_once("::")) else {
         return Err(format!("corrected.txt: write `SUITE/FILE::TEST: the reason`, not `{line}`"));

@@ -68,7 +68,7 @@ pub(crate) fn lay_out(workspace: &Workspace, library: &Path, folder: &Path) -> R
     let source = libraries.join("cobol.c");
     replace(&source, |path| std::fs::write(path, headers::cobol_entry_points(&interface)))?;
     let mut compile = Command::new("cc");
-    compile.args(["-std=c23", "-shared", "-fPIC", "-O1", "cobol.c", "-L.", "-lmqm_r", "-o", COBOL_LIBRARY]);
+    compile.args(["-shared", "-fPIC", "-O1", "cobol.c", "-L.", "-lmqm_r", "-o", COBOL_LIBRARY]);
     run::must(compile.arg(format!("-Wl,-rpath,$ORIGIN,-soname,{COBOL_LIBRARY}")).current_dir(&libraries))?;
     std::fs::remove_file(&source).map_err(|e| format!("{}: {e}", source.display()))?;
     for (target, names) in OTHER_NAMES {
