@@ -12,7 +12,7 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with: { persist-credentials: false }
-      - run: rustup default 1.95
+      - run: rustup default 1.100
       - uses: Swatinem/rust-cache@v2
       - run: cargo install cargo-deny --version 0.19.0 --locked
       - run: cargo deny --workspace check advisories

@@ -12,7 +12,9 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with: { persist-credentials: false }
-      - run: rustup default 1.95
+      - run: rustup default 1.100
+      - uses: actions/setup-python@v6
+        with: { python-version-file: .python-version }
       - uses: Swatinem/rust-cache@v2
       - run: cargo install mdbook --locked
       - run: sudo apt-get update && sudo apt-get install -y --no-install-recommends nginx prometheus

@@ -17,7 +17,11 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with: { persist-credentials: false }
-      - run: rustup default 1.95 && sudo apt-get update && sudo apt-get install -y rpm
+      - run: rustup default 1.100 && sudo apt-get update && sudo apt-get install -y rpm
+      - uses: actions/setup-java@v5
+        with: { distribution: temurin, java-version: 25 }
+      - uses: stCarolas/setup-maven@v5
+        with: { maven-version: 3.10.3 }
       - uses: mamba-org/setup-micromamba@v2
       # A release is built from its sources alone.
       - if: github.event_name != 'push'
@@ -45,7 +49,7 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with: { persist-credentials: false, fetch-depth: 0 }
-      - run: rustup default 1.95 && packaging/test-install
+      - run: rustup default 1.100 && packaging/test-install
 
   release:
     if: github.event_name == 'push'

@@ -49,7 +49,7 @@ impl Staging {
 
     fn take(&self, bytes: u64) -> bool {
         let add = |used: u64| used.checked_add(bytes).filter(|&used| used <= self.limit);
-        if self.used.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add).is_err() {
+        if self.used.try_update(Ordering::Relaxed, Ordering::Relaxed, add).is_err() {
             return false;
         }
         let granted = self.all.as_deref().is_none_or(|all| all.take(bytes));

@@ -466,7 +466,7 @@ fn source(address: &str, options: ReceiverOptions) -> Source {
         None => (TerminusDurability::None, TerminusExpiryPolicy::SessionEnd),
     };
     Source {
-        address: Some(address.to_owned()).filter(|_| !options.dynamic),
+        address: (!options.dynamic).then_some(address.to_owned()),
         durable,
         expiry_policy,
         dynamic: options.dynamic,

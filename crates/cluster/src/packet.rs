@@ -95,13 +95,16 @@ impl Content {
     pub(crate) fn read(from: MemberId, bytes: &Bytes) -> Result<Self, Fault> {
         match &bytes[..] {
             [PROTOCOL, rest @ ..] => Self::decode(bytes, rest)
-                .map_err(|error| Fault::Misbehaved(from, format!("an unreadable packet: {error}"))),
+                .map_err(|error| Fault::Misbehaved(from, format!("an unreadable packet: {error:?}"))),
             [version, ..] => Err(Fault::Version(from, *version)),
             [] => Err(Fault::Misbehaved(from, "an empty packet".to_owned())),
         }
     }
 
-    fn decode(whole: &Bytes, rest: &[u8]) -> postcard::Result<Self> {
+    fn decode(
+        whole: &Bytes,
+        rest: &[u8],
+    ) -> Result<Self, postcard::DeserializerError<postcard::UnexpectedEnd, std::convert::Infallible>> {
         let (mut content, mut rest) = postcard::take_from_bytes::<Self>(rest)?;
         if let Text::Message(sent) = &mut content.text {
             let entries: Vec<(u8, u64, &[u8], Bytes)>;
@@ -163,7 +166,7 @@ impl Content {
 
 fn put(value: &impl Serialize, part: Vec<u8>) -> Vec<u8> {
     // Invariant: only a writer that has no room fails, and a list has.
-    postcard::to_extend(value, part).expect("a list takes every packet")
+    postcard::serialize_with_flavor(value, part).expect("a list takes every packet")
 }
 
 /// The subject of a packet.

@@ -71,7 +71,7 @@ fn read_files(files: &Files, file: &str, text: &str, options: &Options) -> (Opti
         check::draft(&draft, options, &sink);
         let config = Config { tables, references, ..draft.into_config() };
         let report = sink.into_report();
-        return (Some(config).filter(|_| !report.has_errors()), report);
+        return ((!report.has_errors()).then_some(config), report);
     }
     // TOML that is broken in one place still has tables, whatever its comments say.
     let has_tables = text.lines().any(|line| line.starts_with("[broker]") || line.starts_with("[["));

@@ -276,7 +276,7 @@ fn read_member_frame(
     place: FramePlace,
 ) -> Result<bool, String> {
     fn decoded<'a, T: Deserialize<'a>>(payload: &'a [u8]) -> Result<T, String> {
-        postcard::from_bytes(payload).map_err(|error| error.to_string())
+        postcard::from_bytes(payload).map_err(|error| postroad_record::Malformed::from(error).to_string())
     }
     match kind {
         KIND_MEMBER if used == Use::Checkpoint => found.member(decoded(payload)?),

@@ -62,14 +62,13 @@ pub(crate) struct FrameHeader {
 impl FrameHeader {
     /// Reads a header from the first 32 bytes, or says `None` if there are fewer.
     pub(crate) fn parse(bytes: &[u8]) -> Option<Self> {
-        Some(Self {
+        (bytes.len() >= FRAME_HEADER).then_some(Self {
             checksum: u32_at(bytes, 0)?,
             length: u32_at(bytes, 4)?,
             lsn: Lsn(u64_at(bytes, 8)?),
             generation: SegmentNumber(u64_at(bytes, 16)?),
             label: Label { log: LogId(u32_at(bytes, 24)?), kind: *bytes.get(28)?, version: *bytes.get(29)? },
         })
-        .filter(|_| bytes.len() >= FRAME_HEADER)
     }
 
     /// Whether this is the header of a mark; [`Mark::parse`] decides whether the mark is sound.

@@ -82,7 +82,7 @@ struct Withdrawal {
 pub(crate) struct Entries {
     brokers: BTreeMap<BrokerId, Broker>,
     /// For each key the brokers that have an entry, sorted.
-    holders: BTreeMap<Key, SmallVec<[Holder; 1]>>,
+    holders: BTreeMap<Key, SmallVec<Holder, 1>>,
     withdrawn: VecDeque<Withdrawal>,
     /// The length of that queue after it was last sifted.
     sifted: usize,

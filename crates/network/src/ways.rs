@@ -45,7 +45,7 @@ pub enum NoWay {
 }
 
 /// Brokers that a way must avoid, sorted.
-type Avoid = SmallVec<[Rank; 8]>;
+type Avoid = SmallVec<Rank, 8>;
 
 /// Destinations that the same filters admit share their searches. Group 0 passes every filter.
 type Group = u32;

@@ -3,8 +3,10 @@
 use crate::columns::put_number;
 use crate::{FORMAT, Record, format_1, usual};
 use bytes::Bytes;
+use postcard::{DeserializerError, UnexpectedEnd};
 use postroad_model::id::BodyId;
 use serde::Deserialize;
+use std::convert::Infallible;
 
 /// Bytes that the records beside a body usually take.
 const ROOM_BESIDE_BODY: usize = 192;
@@ -18,7 +20,27 @@ pub struct DecodeError {
     /// Where it begins in the payload, in bytes.
     pub offset: usize,
     /// The error.
-    pub source: postcard::Error,
+    pub source: Malformed,
+}
+
+/// The reason why stored bytes can't be decoded. Postcard's own errors have no readable text.
+#[derive(Clone, Copy, Debug, thiserror::Error)]
+pub enum Malformed {
+    /// Bytes are missing.
+    #[error("the data ends too early")]
+    Truncated,
+    /// They are no value of the expected type.
+    #[error("the data contains an invalid value")]
+    Invalid,
+}
+
+impl From<DeserializerError<UnexpectedEnd, Infallible>> for Malformed {
+    fn from(error: DeserializerError<UnexpectedEnd, Infallible>) -> Self {
+        match error {
+            DeserializerError::Decode(postcard::DecodeError::Pop(_)) => Self::Truncated,
+            _ => Self::Invalid,
+        }
+    }
 }
 
 /// The number of [`Record::Body`] among the records.
@@ -79,7 +101,7 @@ impl Encoder {
         }
         let start = step.len();
         if usual::append(record, &mut self.latest, step) {
-            debug_assert_eq!(postcard::to_allocvec(record).ok().as_deref(), step.get(start..));
+            debug_assert_eq!(postcard::to_vec(record).ok().as_deref(), step.get(start..));
             return;
         }
         // Invariant: a Vec takes any number of bytes, and every field has a fixed or prefixed length.
@@ -92,20 +114,22 @@ struct Behind<'a>(&'a mut Vec<u8>);
 
 impl postcard::ser_flavors::Flavor for Behind<'_> {
     type Output = ();
+    type PushError = Infallible;
+    type FinalizeError = Infallible;
 
     #[inline]
-    fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
+    fn try_extend(&mut self, bytes: &[u8]) -> Result<(), Infallible> {
         self.0.extend_from_slice(bytes);
         Ok(())
     }
 
     #[inline]
-    fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
+    fn try_push(&mut self, byte: u8) -> Result<(), Infallible> {
         self.0.push(byte);
         Ok(())
     }
 
-    fn finalize(self) -> postcard::Result<()> {
+    fn finalize(self) -> Result<(), Infallible> {
         Ok(())
     }
 }
@@ -169,14 +193,15 @@ impl Format {
             let offset = payload.len() - rest.len();
             let failed = |source| DecodeError { index, offset, source };
             if first == BODY {
-                let (body, after) = postcard::take_from_bytes::<BodyRef<'a>>(&rest[1..]).map_err(failed)?;
+                let (body, after) = postcard::take_from_bytes::<BodyRef<'a>>(&rest[1..])
+                    .map_err(|error| failed(error.into()))?;
                 let at = payload.len() - after.len() - body.bytes.len();
                 visit(Item::Body(body, u32::try_from(at).unwrap_or(u32::MAX)));
                 rest = after;
             } else {
                 let (record, after) = match self {
                     Self::One => format_1::take_record(rest),
-                    Self::Current => postcard::take_from_bytes(rest),
+                    Self::Current => postcard::take_from_bytes(rest).map_err(Malformed::from),
                 }
                 .map_err(failed)?;
                 visit(Item::Record(record));

@@ -4,7 +4,7 @@
 //! bodies in them: a folder holds frames of both formats until the old ones are freed.
 
 use crate::pages::take_events_with;
-use crate::{DeadLetter, Extra, Record, StoredEvent, put_events};
+use crate::{DeadLetter, Extra, Malformed, Record, StoredEvent, put_events};
 use postroad_model::id::{BodyId, EventId, Origin, StoreKey, WallMs};
 use postroad_model::provenance::Provenance;
 use postroad_model::refusal::Code;
@@ -60,7 +60,7 @@ struct OldDeadLetter {
 }
 
 /// Takes one record from the front of a step.
-pub(crate) fn take_record(bytes: &[u8]) -> postcard::Result<(Record, &[u8])> {
+pub(crate) fn take_record(bytes: &[u8]) -> Result<(Record, &[u8]), Malformed> {
     match bytes.split_first() {
         Some((&STORED, fields)) => {
             take(fields, |(store, event): (StoreKey, OldEvent)| Record::Stored { store, event: event.into() })
@@ -84,21 +84,21 @@ pub(crate) fn take_record(bytes: &[u8]) -> postcard::Result<(Record, &[u8])> {
         }
         Some((&EVENT_PAGE, fields)) => {
             let ((store, mut old), rest) = postcard::take_from_bytes::<(StoreKey, &[u8])>(fields)?;
-            let events = take_events_with::<OldExtra>(&mut old)
-                .map_err(|_| postcard::Error::DeserializeBadEncoding)?;
+            let events = take_events_with::<OldExtra>(&mut old).map_err(|_| Malformed::Invalid)?;
             let mut page = Vec::new();
             put_events(events.iter().map(|paged| (&paged.event, paged.failed, paged.counted)), &mut page);
             Ok((Record::EventPage { store, page: page.into() }, rest))
         }
-        _ => postcard::take_from_bytes(bytes),
+        _ => Ok(postcard::take_from_bytes(bytes)?),
     }
 }
 
 fn take<'a, T: Deserialize<'a>>(
     fields: &'a [u8],
     record: impl FnOnce(T) -> Record,
-) -> postcard::Result<(Record, &'a [u8])> {
-    postcard::take_from_bytes(fields).map(|(fields, rest)| (record(fields), rest))
+) -> Result<(Record, &'a [u8]), Malformed> {
+    let (fields, rest) = postcard::take_from_bytes(fields)?;
+    Ok((record(fields), rest))
 }
 
 impl From<OldEvent> for StoredEvent {

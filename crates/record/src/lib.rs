@@ -27,7 +27,9 @@ mod session;
 mod tests;
 mod usual;
 
-pub use codec::{BodyRef, DecodeError, Encoder, Format, Item, append, append_body, decode_step, read_step};
+pub use codec::{
+    BodyRef, DecodeError, Encoder, Format, Item, Malformed, append, append_body, decode_step, read_step,
+};
 pub use columns::{put_column, put_number, take_column, take_number};
 pub use component::{Component, StoredComponent};
 pub use dead_letter::{DeadLetter, HeaderField, HeaderValue};

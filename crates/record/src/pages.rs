@@ -173,7 +173,8 @@ fn is_same_kind(extra: &Extra, kind: &Extra) -> bool {
 
 fn put_postcard<T: Serialize>(value: &T, out: &mut Vec<u8>) {
     // Invariant: a Vec takes any number of bytes, and every field has a fixed or prefixed length.
-    *out = postcard::to_extend(value, std::mem::take(out)).expect("facts always have a byte form");
+    *out =
+        postcard::serialize_with_flavor(value, std::mem::take(out)).expect("facts always have a byte form");
 }
 
 /// Takes a page of events from the front.

@@ -199,10 +199,11 @@ fn decode(bytes: &[u8], charset: u32, is_little: bool) -> Option<Result<String, 
         return Some(String::from_utf8(before_nul(bytes).to_vec()).map_err(|_| ()));
     }
     UTF_16.contains(&charset).then(|| {
-        let pairs = bytes.chunks_exact(2).map(|pair| {
-            let pair = [pair[0], pair[1]];
-            if is_little { u16::from_le_bytes(pair) } else { u16::from_be_bytes(pair) }
-        });
+        let pairs = bytes
+            .as_chunks()
+            .0
+            .iter()
+            .map(|&pair| if is_little { u16::from_le_bytes(pair) } else { u16::from_be_bytes(pair) });
         char::decode_utf16(pairs.take_while(|unit| *unit != 0)).collect::<Result<String, _>>().map_err(|_| ())
     })
 }

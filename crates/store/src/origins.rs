@@ -291,8 +291,8 @@ impl Ids {
             record::Ids::Few(all) => Self::Few(all.clone()),
             record::Ids::Bits(bytes) => {
                 let mut words = Box::new([0u64; WORDS]);
-                for (word, bytes) in words.iter_mut().zip(bytes.chunks_exact(8)) {
-                    *word = bytes.iter().rev().fold(0, |word, byte| word << 8 | u64::from(*byte));
+                for (word, bytes) in words.iter_mut().zip(bytes.as_chunks().0) {
+                    *word = u64::from_le_bytes(*bytes);
                 }
                 Self::Bits(words)
             }

@@ -35,7 +35,7 @@ pub struct Filters<K> {
 /// Its order is never seen.
 type Table<T, V> = HashMap<T, V, FixedState>;
 /// Nodes that are reached with the levels so far.
-type Reached = SmallVec<[u32; 16]>;
+type Reached = SmallVec<u32, 16>;
 
 /// The number of the node where all filters begin.
 const ROOT: u32 = 0;
@@ -455,7 +455,7 @@ impl<K: Ord + Copy> Filters<K> {
     }
 
     fn remove_wild(&mut self, filter: &str, key: &K) -> bool {
-        let mut way: SmallVec<[(u32, &str); 8]> = SmallVec::new();
+        let mut way: SmallVec<(u32, &str), 8> = SmallVec::new();
         let mut at = ROOT;
         for level in filter.split('/') {
             way.push((at, level));

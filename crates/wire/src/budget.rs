@@ -37,7 +37,7 @@ impl Share {
         let wanted = bytes.saturating_sub(FREE);
         let left = |left: usize| (left + self.held).checked_sub(wanted);
         let fits = wanted == self.held
-            || self.budget.0.fetch_update(Ordering::Relaxed, Ordering::Relaxed, left).is_ok();
+            || self.budget.0.try_update(Ordering::Relaxed, Ordering::Relaxed, left).is_ok();
         if fits {
             self.held = wanted;
         }

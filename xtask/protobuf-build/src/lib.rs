@@ -5,6 +5,7 @@
 //! one build script, and parses with the Rust parser of the same protobuf release.
 
 use std::path::{Path, PathBuf};
+use syn as _;
 
 /// The `.proto` files to generate code for.
 #[derive(Debug, Default)]

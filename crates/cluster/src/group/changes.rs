@@ -130,7 +130,7 @@ impl Group {
         if !self.is_leader() || self.is_changing() {
             return Err(Unchanged::Busy);
         }
-        let context = postcard::to_allocvec(change).map_err(|_| Unchanged::Busy)?;
+        let context = postcard::to_vec(change).map_err(|_| Unchanged::Busy)?;
         self.node.propose_conf_change(context, change.to_raft()).map_err(|_| Unchanged::Busy)
     }
 

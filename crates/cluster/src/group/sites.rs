@@ -156,7 +156,7 @@ impl Group {
         }
         if samples.len() > SAMPLES {
             let older: Vec<_> = samples.drain(..SAMPLES / 2).collect();
-            older.chunks_exact(2).rev().for_each(|pair| samples.push_front((pair[1].0, pair[0].1)));
+            older.as_chunks::<2>().0.iter().rev().for_each(|pair| samples.push_front((pair[1].0, pair[0].1)));
         }
         let patience = if self.lag.is_lost { SYNC_PATIENCE_MS / 2 } else { SYNC_PATIENCE_MS };
         let is_silent = self.remote().all(|member| self.silent_ms(member) > patience);

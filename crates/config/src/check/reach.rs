@@ -148,8 +148,7 @@ impl<'e> Graph<'e> {
         let mut reported = vec![false; self.leaving.len()];
         for (edge, (from, to)) in self.ends.clone().into_iter().enumerate() {
             let candidate = looping.get(from) == Some(&true) && reported.get(from) == Some(&false);
-            let Some(back) =
-                Some((to, from)).filter(|_| candidate).and_then(|(to, from)| self.path(to, from))
+            let Some(back) = candidate.then_some((to, from)).and_then(|(to, from)| self.path(to, from))
             else {
                 continue;
             };

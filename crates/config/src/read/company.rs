@@ -187,7 +187,7 @@ fn base(table: &mut Table<'_>, key: &'static str) -> Option<String> {
 fn server_of(url: &str) -> Option<(&str, Listener, &str)> {
     let UrlParts { scheme, login: None, address, path } = UrlParts::of(url) else { return None };
     let server = Listener::parse(Protocol::Http, false, address).ok()?;
-    Some((scheme?, server, path)).filter(|_| !path.starts_with(['?', '#']))
+    (!path.starts_with(['?', '#'])).then_some((scheme?, server, path))
 }
 
 fn text(table: &mut Table<'_>, key: &'static str) -> Option<String> {

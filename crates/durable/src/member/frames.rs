@@ -94,7 +94,7 @@ impl EntryFrame {
 /// A frame as bytes.
 pub(crate) fn encoded(frame: &impl Serialize) -> Vec<u8> {
     // Invariant: only a writer that has no room fails, and a list has.
-    postcard::to_allocvec(frame).expect("a list takes every frame")
+    postcard::to_vec(frame).expect("a list takes every frame")
 }
 
 /// The steps of a turn as one entry: the length of each (4 bytes, little-endian), and it.

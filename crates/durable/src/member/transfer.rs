@@ -114,9 +114,9 @@ impl Transfer {
             forget_erasure(disk.as_ref())?;
             return Ok(None);
         }
-        let unreadable = |error: postcard::Error| OpenError::Frame {
+        let unreadable = |error| OpenError::Frame {
             lsn: postroad_journal::Lsn(0),
-            reason: error.to_string(),
+            reason: postroad_record::Malformed::from(error).to_string(),
         };
         postcard::from_bytes(&note).map(Some).map_err(unreadable)
     }

@@ -125,8 +125,10 @@ impl Replay {
         earlier.complete(state, &mut self.mending);
         for remnant in remnants {
             let Some(frame) = self.noted(remnant, base) else { continue };
-            let unreadable =
-                |error: postcard::Error| OpenError::Frame { lsn: frame.lsn, reason: error.to_string() };
+            let unreadable = |error| OpenError::Frame {
+                lsn: frame.lsn,
+                reason: postroad_record::Malformed::from(error).to_string(),
+            };
             match frame.label.kind {
                 KIND_MEMBER if self.found.member.is_none() && !self.findings.was_member => {
                     self.found.member(postcard::from_bytes(&frame.payload).map_err(unreadable)?);

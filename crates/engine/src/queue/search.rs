@@ -239,7 +239,7 @@ impl<'a> Search<'a> {
 
     #[inline(never)]
     fn ask_with_idle(&mut self, ring: RingView<'_>, idle: &mut IdleSelectors) {
-        let mut joining = SmallVec::<[(Turn, ConsumerKey); 2]>::new();
+        let mut joining = SmallVec::<(Turn, ConsumerKey), 2>::new();
         self.ask(ring.in_turn_among(&idle.others), |turn, consumer| joining.push((turn, consumer)));
         for (turn, consumer) in joining {
             let own = &self.consumers[consumer];
@@ -275,7 +275,7 @@ impl<'a> Search<'a> {
                 *self.tries = 0;
                 break;
             };
-            let mut turns: SmallVec<[Turn; 2]> = matching.iter().map(|&number| ring.turn(number)).collect();
+            let mut turns: SmallVec<Turn, 2> = matching.iter().map(|&number| ring.turn(number)).collect();
             turns.sort_unstable_by_key(|&turn| queue.rings.rank(turn));
             let mut open = turns.iter().filter_map(|&turn| Some((turn, ring.open(turn)?)));
             if let Some((turn, consumer)) =

@@ -219,7 +219,7 @@ impl State {
         };
         let heir =
             Heir { name, base, is_protected: false, has_messages: false, is_subscription_queue: false };
-        Some(heir).filter(|_| !name.is_empty())
+        (!name.is_empty()).then_some(heir)
     }
 
     /// The settings of a subscription with wildcards for the dead letters of one topic, whose policies may be narrower than its

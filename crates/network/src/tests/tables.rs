@@ -382,7 +382,7 @@ fn an_entry_takes_little_memory() {
 }
 
 /// As large as what the index has for each key.
-type BTreeHolder = smallvec::SmallVec<[(postroad_model::id::BrokerId, u64); 1]>;
+type BTreeHolder = smallvec::SmallVec<(postroad_model::id::BrokerId, u64), 1>;
 
 #[test]
 fn a_withheld_entry_is_completed_by_a_later_copy_of_its_version_and_passed_on() {

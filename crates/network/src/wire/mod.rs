@@ -416,11 +416,11 @@ fn put_link<B: Buffer>(link: &LinkState, fields: &mut FieldWriter<'_, B>) {
     fields.put_optional(message_ttl.as_ref());
     fields.put_optional(consumer_ttl.as_ref());
     for patterns in [include, r#static, exclude] {
-        fields.put_optional(Some(&Many(patterns)).filter(|_| !patterns.is_empty()));
+        fields.put_optional((!patterns.is_empty()).then_some(&Many(patterns)));
     }
     let Border { receive, send, filters } = &link.border;
     for Rules(rules) in [receive, send, filters] {
-        fields.put_optional(Some(&Many(rules)).filter(|_| !rules.is_empty()));
+        fields.put_optional((!rules.is_empty()).then_some(&Many(rules)));
     }
 }
 
@@ -461,10 +461,10 @@ fn put_wanted<B: Buffer>(wanted: &Wanted, fields: &mut FieldWriter<'_, B>) {
     fields.put(&wanted.consumers);
     fields.put_unless(&wanted.durable, &false);
     fields.put_unless(&wanted.can_receive, &true);
-    fields.put_optional(Some(&Many(wanted.selectors())).filter(|_| !wanted.selectors().is_empty()));
-    fields.put_optional(Some(&Many(&wanted.copies)).filter(|_| !wanted.copies.is_empty()));
+    fields.put_optional((!wanted.selectors().is_empty()).then_some(&Many(wanted.selectors())));
+    fields.put_optional((!wanted.copies.is_empty()).then_some(&Many(&wanted.copies)));
     fields.put_unless(&wanted.idle, &false);
-    fields.put_optional(Some(&Many(&wanted.paths)).filter(|_| !wanted.paths.is_empty()));
+    fields.put_optional((!wanted.paths.is_empty()).then_some(&Many(&wanted.paths)));
 }
 
 fn wanted(fields: &mut FieldReader<'_>) -> Result<Wanted, DecodeError> {

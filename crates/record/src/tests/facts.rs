@@ -141,11 +141,11 @@ fn samples() -> Vec<Fact> {
 
 /// The kind, name and value of a fact.
 fn parts(fact: &Fact) -> [String; 3] {
-    postcard::from_bytes(&postcard::to_allocvec(fact).unwrap()).unwrap()
+    postcard::from_bytes(&postcard::to_vec(fact).unwrap()).unwrap()
 }
 
 fn from_parts(parts: [&str; 3]) -> Fact {
-    postcard::from_bytes(&postcard::to_allocvec(&parts).unwrap()).unwrap()
+    postcard::from_bytes(&postcard::to_vec(&parts).unwrap()).unwrap()
 }
 
 #[test]

@@ -441,7 +441,7 @@ impl Logins {
     pub(crate) fn watch(&self) -> Option<watch::Receiver<Users>> {
         let mut users = self.users.subscribe();
         users.mark_changed();
-        Some(users).filter(|_| !self.open)
+        (!self.open).then_some(users)
     }
 
     /// Logs in the `anonymous_user` of a listener. It can never connect as a broker.

@@ -61,7 +61,7 @@ fn row(
     let count = &line.count;
     let (name, is_queue) = (count.name.to_string(), count.kind == StoreKind::Queue);
     let (waits, since) = match lags.get(name.as_str()) {
-        _ if is_queue => (count.depth, Some(count.oldest).filter(|_| count.depth > 0)),
+        _ if is_queue => (count.depth, (count.depth > 0).then_some(count.oldest)),
         Some((lag, since)) => (*lag, *since),
         None => (0, None),
     };

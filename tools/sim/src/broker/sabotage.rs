@@ -112,7 +112,7 @@ pub(super) fn sabotage_effects(sabotage: Sabotage, effects: &mut [Effect]) {
     if sabotage != Sabotage::SwappedDeliveries {
         return;
     }
-    for pair in effects.chunks_exact_mut(2) {
+    for pair in effects.as_chunks_mut::<2>().0 {
         if let [Effect::Deliver(first), Effect::Deliver(second)] = pair
             && first.link == second.link
         {

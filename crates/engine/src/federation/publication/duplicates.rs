@@ -99,7 +99,7 @@ pub(crate) fn drop_overtaken(broker: &mut Broker, store: StoreKey, event: &Store
 /// Whether a durable subscription here may be older than the outage of a leaf's link.
 fn is_owed_here(state: &State, store: StoreKey, topic: &str, leaf: BrokerId) -> bool {
     let lost_at = lost_at(state, leaf);
-    let channel = Some(&state.stores[store]).filter(|_| state.fanout.log != Some(store));
+    let channel = (state.fanout.log != Some(store)).then_some(&state.stores[store]);
     state.federation.publications.local.durable_before(lost_at).any(|filter| matches(filter, topic))
         || channel.is_some_and(|it| {
             !it.joins_out.is_empty() || state.federation.publications.local.has_objects_before(it, lost_at)

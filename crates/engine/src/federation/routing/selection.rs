@@ -137,7 +137,7 @@ fn best_route(
 ) -> Result<Option<(Offer, ConsumerKey)>, Unread> {
     let queue = broker.storage.state.stores[key].expect_queue();
     let latest = queue.routes.turn;
-    let routes: SmallVec<[(ConsumerKey, u64); 4]> = queue
+    let routes: SmallVec<(ConsumerKey, u64), 4> = queue
         .routes
         .all
         .iter()
@@ -377,7 +377,7 @@ fn priority_of(
     let transit = event.extra.as_ref().and_then(|extra| extra.transit.as_ref());
     // Only the few messages with further facts can stay.
     let barred = event.extra.as_ref().into_iter().flat_map(|_| demand.iter());
-    let barred: SmallVec<[BrokerId; 4]> = barred
+    let barred: SmallVec<BrokerId, 4> = barred
         .filter(|demand| unforwarded::stays(state, store, event, demand).is_some())
         .map(|demand| demand.broker)
         .collect();

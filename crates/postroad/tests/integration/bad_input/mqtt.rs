@@ -97,7 +97,7 @@ fn a_packet_id_that_is_used_again_for_another_message_loses_none() {
     writer.write_all(b"\x10\x0d\x00\x04MQTT\x04\x02\x00\x00\x00\x01b").unwrap();
     assert_eq!(read(&mut writer, 4), CONNACK);
     // The same message twice, and then another one, all with the packet id 7.
-    for payload in [b'x', b'x', b'y'] {
+    for payload in *b"xxy" {
         writer.write_all(&[0x34, 8, 0, 3, b't', b'/', b'1', 0, 7, payload]).unwrap();
         assert_eq!(read(&mut writer, 4), b"\x50\x02\x00\x07");
     }

@@ -93,7 +93,7 @@ fn a_neighbour_whose_links_come_and_go_all_the_time_holds_nobody_up() {
     let link = |to| Value::Link(Arc::new(LinkState::new(BrokerId([to; 16]), &LinkSettings::default())));
     let mut slowest = Duration::ZERO;
     for id in 0..1_000_u32 {
-        let state = Some(link(7)).filter(|_| id % 2 == 0);
+        let state = (id % 2 == 0).then_some(link(7));
         let entry = (u64::from(id) + 1, Key::Link("to B".into()), state);
         assert!(neighbour.says_of_network(id, changes(u64::from(id), vec![entry])));
         if id % 20 == 0 {
