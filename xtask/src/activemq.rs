@@ -23,10 +23,9 @@ const TRIES_IN_CI: usize = 3;
 const STOMP: &str = "transport.stomp.";
 /// Their sources, as the profile `stomp` of the pom unpacks them.
 const STOMP_SOURCES: &str = "sources/activemq-parent-6.1.8/activemq-stomp/src/test/java";
-const JAVA: [&str; 6] = [
+const JAVA: [&str; 5] = [
     "-XX:+UseSerialGC",
     "-XX:TieredStopAtLevel=1",
-    "-Djava.security.manager=allow",
     "-Dactivemq.idgenerator.hostname=h",
     "-Dactivemq.idgenerator.localport=1",
     "-Dorg.apache.activemq.SERIALIZABLE_PACKAGES=java.lang,java.util,org.apache.activemq",
@@ -35,8 +34,14 @@ const JAVA: [&str; 6] = [
 /// Fetches ActiveMQ and compiles the runner; the folder with both.
 pub(crate) fn compile(workspace: &Workspace) -> Result<PathBuf, String> {
     let sources = workspace.root().join("interop").join("activemq");
+    let output = workspace.output().join("interop").join("activemq");
+    // Maven leaves the jars of earlier versions there, and all jars are on the class path.
+    let jars = output.join("dependency");
+    if jars.exists() {
+        std::fs::remove_dir_all(&jars).map_err(|error| format!("{}: {error}", jars.display()))?;
+    }
     run::must(Command::new("mvn").args(MAVEN).args(["--quiet", "compile"]).current_dir(sources))?;
-    Ok(workspace.output().join("interop").join("activemq"))
+    Ok(output)
 }
 
 /// Fetches the sources of the STOMP tests, and compiles these classes against ActiveMQ's real broker.
@@ -78,6 +83,7 @@ fn run_with(
     let sources = workspace.root().join("interop").join("activemq");
     let broker = rust::build(workspace, false)?.join("postroad");
     let output = compile(workspace)?;
+    run::must(fenced_java(&output)?.arg("postroad.suite.FenceCheck"))?;
     let (classes, differences) =
         (read(&sources.join("classes.txt"))?, read(&sources.join("differences.txt"))?);
     let is_wanted =
@@ -135,6 +141,17 @@ fn class_of(line: &str) -> &str {
     line.split(' ').next().unwrap_or(line)
 }
 
+/// Java with the runner, ActiveMQ's tests, and the agent that keeps them from all sockets but the broker's.
+fn fenced_java(output: &Path) -> Result<Command, String> {
+    // Our stand-in for ActiveMQ's broker comes first.
+    let places: [PathBuf; 3] =
+        [output.join("classes"), output.join("stomp-classes"), output.join("dependency").join("*")];
+    let mut java = Command::new("java");
+    java.args(JAVA).arg(format!("-javaagent:{}", output.join("fence.jar").display()));
+    java.arg("-cp").arg(std::env::join_paths(places).map_err(|error| error.to_string())?);
+    Ok(java)
+}
+
 /// Runs a line of `classes.txt` in an empty folder; its results.
 fn run_class(line: &str, output: &Path, broker: &Path) -> Result<String, String> {
     let folder = output.join("runs").join(class_of(line));
@@ -144,11 +161,7 @@ fn run_class(line: &str, output: &Path, broker: &Path) -> Result<String, String>
     }
     std::fs::create_dir_all(&folder).map_err(failed)?;
     let log = File::create(folder.join("java.log")).map_err(failed)?;
-    // Our stand-in for ActiveMQ's broker comes first.
-    let places: [PathBuf; 3] =
-        [output.join("classes"), output.join("stomp-classes"), output.join("dependency").join("*")];
-    let mut java = Command::new("java");
-    java.args(JAVA).arg("-cp").arg(std::env::join_paths(places).map_err(|error| error.to_string())?);
+    let mut java = fenced_java(output)?;
     java.arg("postroad.suite.Outside").args(line.split(' ')).current_dir(&folder).env("POSTROAD_BIN", broker);
     let has_ended =
         java.stdout(log.try_clone().map_err(failed)?).stderr(log).status().map_err(failed)?.success();

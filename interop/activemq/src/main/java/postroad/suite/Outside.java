@@ -2,11 +2,10 @@ package postroad.suite;
 
 import java.io.FileOutputStream;
 import java.io.PrintStream;
-import java.net.InetAddress;
 import java.net.URI;
 import java.nio.charset.StandardCharsets;
-import java.security.Permission;
 import java.util.List;
+import java.util.Set;
 import java.util.concurrent.atomic.AtomicInteger;
 import org.apache.activemq.transport.Transport;
 import org.apache.activemq.transport.TransportFactory;
@@ -71,38 +70,6 @@ public final class Outside {
         }
     }
 
-    /** The tests name default ports and other hosts. They may listen nowhere, and call only the broker. It takes Java 17 to 23. */
-    @SuppressWarnings("removal")
-    private static void fence() {
-        System.setSecurityManager(new SecurityManager() {
-            @Override
-            public void checkPermission(Permission any) {}
-
-            @Override
-            public void checkPermission(Permission any, Object context) {}
-
-            @Override
-            public void checkListen(int port) {
-                throw new SecurityException("listens");
-            }
-
-            @Override
-            public void checkMulticast(InetAddress group) {
-                throw new SecurityException("multicast");
-            }
-
-            @Override
-            public void checkConnect(String host, int port) {
-                if (!List.of("127.0.0.1", "localhost").contains(host) || !List.of(-1, KEEPER.port, KEEPER.stompPort, KEEPER.httpPort).contains(port)) {
-                    throw new SecurityException("calls " + host + ":" + port);
-                }
-                if (port == KEEPER.stompPort) {
-                    CONNECTIONS.incrementAndGet();
-                }
-            }
-        });
-    }
-
     /** Writes a line for each test. */
     private static final class Results extends RunListener {
         private final PrintStream out;
@@ -164,7 +131,11 @@ public final class Outside {
     public static void main(String[] arguments) throws Exception {
         List<String> words = List.of(arguments);
         KEEPER.servesStomp = words.get(0).startsWith("transport.stomp.");
-        fence();
+        Fence.raise(Set.of(KEEPER.port, KEEPER.stompPort, KEEPER.httpPort), port -> {
+            if (port == KEEPER.stompPort) {
+                CONNECTIONS.incrementAndGet();
+            }
+        });
         for (String scheme : List.of("vm", "tcp", "nio")) {
             TransportFactory.registerTransportFactory(scheme, new Redirect());
         }
