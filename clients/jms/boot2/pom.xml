@@ -14,10 +14,12 @@
     <api>javax</api>
     <infix></infix>
     <infix.directory></infix.directory>
-    <boot.version>2.7.14</boot.version>
+    <boot.version>2.7.18</boot.version>
     <main.sources>shop</main.sources>
     <test.sources>starter</test.sources>
+    <!-- Spring 5 scans the classes, and cannot read those of Java 25. -->
     <maven.compiler.release>17</maven.compiler.release>
+    <maven.compiler.testRelease>17</maven.compiler.testRelease>
   </properties>
 
   <dependencyManagement>
@@ -36,7 +38,7 @@
     <dependency>
       <groupId>com.ibm.mq</groupId>
       <artifactId>mq-jms-spring-boot-starter</artifactId>
-      <version>${boot.version}</version>
+      <version>2.7.14</version>
       <!-- IBM's client must never be downloaded. -->
       <exclusions>
         <exclusion>

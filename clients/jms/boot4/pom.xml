@@ -14,10 +14,10 @@
     <api>jakarta</api>
     <infix>jakarta.</infix>
     <infix.directory>jakarta/</infix.directory>
-    <boot.version>4.1.0</boot.version>
+    <boot.version>4.2.1</boot.version>
     <main.sources>shop</main.sources>
     <test.sources>starter</test.sources>
-    <maven.compiler.release>17</maven.compiler.release>
+    <maven.compiler.release>25</maven.compiler.release>
   </properties>
 
   <dependencyManagement>
@@ -36,7 +36,7 @@
     <dependency>
       <groupId>com.ibm.mq</groupId>
       <artifactId>mq-jms-spring-boot-starter</artifactId>
-      <version>${boot.version}</version>
+      <version>4.1.0</version>
       <!-- IBM's client must never be downloaded. -->
       <exclusions>
         <exclusion>

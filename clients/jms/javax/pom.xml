@@ -20,7 +20,7 @@
     <dependency>
       <groupId>org.apache.qpid</groupId>
       <artifactId>qpid-jms-client</artifactId>
-      <version>1.13.0</version>
+      <version>1.17.0</version>
     </dependency>
   </dependencies>
 
