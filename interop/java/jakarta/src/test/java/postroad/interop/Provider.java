@@ -41,7 +41,7 @@ final class Provider implements BeforeAllCallback, BeforeEachCallback {
     public void beforeAll(ExtensionContext context) {
         if (System.getenv("JMS_URL") == null) {
             ExtensionContext.Store all = context.getRoot().getStore(ExtensionContext.Namespace.GLOBAL);
-            address = all.getOrComputeIfAbsent(Own.class, key -> Own.start(), Own.class).broker().address();
+            address = all.computeIfAbsent(Own.class, key -> Own.start(), Own.class).broker().address();
         }
     }
 
