@@ -1,26 +1,23 @@
+// Asks the service on the queue `quotes` for the price of the argument.
+
 import jakarta.jms.JMSContext;
 import jakarta.jms.JMSException;
 import jakarta.jms.Message;
 import jakarta.jms.TemporaryQueue;
-import java.util.UUID;
-import java.util.concurrent.TimeoutException;
 
-/** Asks the service on the queue {@code quotes} for the price of the argument. */
-final class Request {
-    public static void main(String[] arguments) throws JMSException, TimeoutException {
-        try (JMSContext context = Broker.connect(1)) {
-            TemporaryQueue replies = context.createTemporaryQueue();
-            context.createProducer()
-                    .setJMSReplyTo(replies)
-                    .setJMSCorrelationID(UUID.randomUUID().toString())
-                    .setTimeToLive(10_000)
-                    .send(context.createQueue("quotes"), arguments[0]);
-            Message reply = context.createConsumer(replies).receive(10_000);
-            if (reply == null) {
-                throw new TimeoutException("no reply within 10 s");
-            }
-            reply.acknowledge();
-            System.out.println(Broker.text(reply));
+void main(String[] arguments) throws JMSException, TimeoutException {
+    try (JMSContext context = Broker.connect(1)) {
+        TemporaryQueue replies = context.createTemporaryQueue();
+        context.createProducer()
+                .setJMSReplyTo(replies)
+                .setJMSCorrelationID(UUID.randomUUID().toString())
+                .setTimeToLive(10_000)
+                .send(context.createQueue("quotes"), arguments[0]);
+        Message reply = context.createConsumer(replies).receive(10_000);
+        if (reply == null) {
+            throw new TimeoutException("no reply within 10 s");
         }
+        reply.acknowledge();
+        IO.println(Broker.text(reply));
     }
 }

@@ -1,6 +1,5 @@
 import static org.junit.jupiter.api.Assertions.assertEquals;
 
-import com.fasterxml.jackson.databind.ObjectMapper;
 import jakarta.jms.JMSContext;
 import jakarta.jms.Queue;
 import java.io.IOException;
@@ -8,6 +7,7 @@ import org.apache.qpid.jms.JmsConnectionFactory;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
+import tools.jackson.databind.ObjectMapper;
 
 /** A test with a broker of its own. Run it with {@code mvn test}. */
 class FixtureTest {
@@ -20,7 +20,7 @@ class FixtureTest {
                 .redirectError(ProcessBuilder.Redirect.INHERIT)
                 .start();
         // The line comes when the broker is ready.
-        amqpUrl = new ObjectMapper().readTree(broker.inputReader().readLine()).get("amqp").asText();
+        amqpUrl = new ObjectMapper().readTree(broker.inputReader().readLine()).get("amqp").asString();
     }
 
     @AfterEach
