@@ -55,7 +55,7 @@
     <dependency>
       <groupId>org.codehaus.jettison</groupId>
       <artifactId>jettison</artifactId>
-      <version>1.5.4</version>
+      <version>1.5.8</version>
     </dependency>
     <dependency>
       <groupId>org.springframework</groupId>
