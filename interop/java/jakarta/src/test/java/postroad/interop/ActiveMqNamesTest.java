@@ -155,7 +155,12 @@ class ActiveMqNamesTest extends ActiveMqBase {
         Set<String> ids = new HashSet<>();
         for (int count = 0; count < 3; count++) {
             Message message = receive(consumer);
-            assertTrue(ids.add(message.getJMSMessageID()) && !message.getPropertyNames().hasMoreElements());
+            assertTrue(ids.add(message.getJMSMessageID()));
+            // Newer clients list JMSXDeliveryCount for every message, and older ones only for a redelivered one.
+            assertEquals(1, message.getIntProperty("JMSXDeliveryCount"));
+            assertEquals(Map.of(), ((ActiveMQMessage) message).getProperties());
+            assertNull(message.getObjectProperty("JMSXGroupID"));
+            assertNull(message.getObjectProperty("JMSXUserID"));
         }
         assertTrue(broker.command("queue", "scheduled", queue.getQueueName()).contains("no scheduled messages"));
         for (Map<String, Object> bad : List.<Map<String, Object>>of(Map.of("CRON", "0 0 31 2 *"), Map.of("REPEAT", -1))) {
