@@ -444,6 +444,12 @@ fn two_joins_to_one_channel_keep_their_barriers() {
     passes(network::run_order, Plan { operations: 400, ..of_seed(10_600_425, PLAN) });
 }
 
+/// A relay answered in the place of a neighbour whose entries had just arrived, so the entry broker gave up its copies.
+#[test]
+fn a_relay_does_not_take_a_new_neighbour_for_an_old_release() {
+    passes(network::run_order, Plan { operations: 400, ..of_seed(10_601_516, PLAN) });
+}
+
 /// A follower of three in seed 48, and a synchronous standby in seed 49.
 #[test]
 fn compaction_leaves_a_full_member_the_room_for_a_checkpoint() {

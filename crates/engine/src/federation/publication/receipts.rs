@@ -26,7 +26,7 @@ use crate::store::role::REPEAT_QUEUE;
 use crate::topic::settings;
 use postroad_model::id::{BrokerId, EventId, Origin, StoreKey, StoreUid};
 use postroad_model::refusal::Code;
-use postroad_network::{Control, Key};
+use postroad_network::{Control, Feature, Key};
 use postroad_record::{Component, Removal};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -395,13 +395,16 @@ fn pass_question(storage: &mut Storage, mut question: Question) -> Option<Receip
         resent.under_way |= resends::wait_for(state, &neighbour)
             || (!question.path.is_empty() && relays_resends(state, question.to));
     }
-    if state.federation.peers.rosters.keepers.contains(&next) {
+    // `keepers` follows the table only in a later step.
+    let network = state.federation.routing.network.as_ref();
+    if state.federation.peers.rosters.keepers.contains(&next)
+        || network.is_some_and(|it| it.has_feature(next, Feature::Order))
+    {
         question.path.push(BrokerId(state.broker_id));
         offline_rosters::say(storage, conn, &Word::Question(question));
         return None;
     }
-    let network = &state.federation.routing.network;
-    network.as_ref()?.is_complete(next).then(|| question.receipt(true, |_, _, _| Arrival::Lacking))
+    network?.is_complete(next).then(|| question.receipt(true, |_, _, _| Arrival::Lacking))
 }
 
 /// Whether publications that other brokers have resent to a broker may wait here.
