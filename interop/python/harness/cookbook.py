@@ -49,5 +49,6 @@ class Cookbook:
             "asyncio": f"{PYTHON} {root}/python/{program}_async.py",
             "javascript": f"node {root}/javascript/{program}.js",
             "go": f"{root}/go/bin/{program}",
-            "java": f"java @{root}/java/jvm.options {QUICK_JVM} {NETTY_ID} -cp {root}/java/target/classes:{root}/java/target/dependency/'*' {program.title()}",
+            "java": f"java @{root}/java/jvm.options {QUICK_JVM} {NETTY_ID} "
+            f"-cp {root}/java/target/classes:{root}/java/target/dependency/'*' {program.title()}",
         }[language]

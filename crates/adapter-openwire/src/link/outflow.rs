@@ -378,11 +378,8 @@ fn forwarded(
             || id.producer.as_ref().is_some_and(|it| it.connection.as_deref() == Some("ID:postroad")))
     {
         let own = || {
-            transfer.message.is_single_of_openwire().then_some(format!(
-                "{}:{}",
-                crate::message::id_text(id.producer.as_ref()?),
-                id.sequence
-            ))
+            let producer = id.producer.as_ref().filter(|_| transfer.message.is_single_of_openwire())?;
+            Some(format!("{}:{}", crate::message::id_text(producer), id.sequence))
         };
         let connection = Some(format!("{OF_ORIGIN}{:032x}", u128::from_be_bytes(origin.store.0)));
         // Some settings make ActiveMQ drop a message that a later one of its producer has overtaken.
