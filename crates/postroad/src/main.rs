@@ -9,6 +9,7 @@ mod cli;
 mod commands;
 mod help;
 
+use indexmap as _;
 use postroad_allocator as _;
 use std::process::ExitCode;
 
