@@ -60,7 +60,7 @@ impl IssuerClient {
 fn proxy_of(settings: &ProxySettings) -> Result<Proxy, Error> {
     let host =
         if settings.host.contains(':') { format!("[{}]", settings.host) } else { settings.host.clone() };
-    let mut proxy = Proxy::builder(ProxyProtocol::Http).host(&host).port(settings.port);
+    let mut proxy = Proxy::builder(ProxyProtocol::Http).host(&host).port(settings.port).force_tunnel(true);
     if let (Some(user), Some(password)) = (&settings.user, &settings.password) {
         proxy = proxy.username(user).password(&password.read()?);
     }
