@@ -20,6 +20,8 @@ pytestmark = pytest.mark.single_broker("it forms its own cluster")
 
 LIMITS = '[limits]\nidle_timeout = "2s"\n'
 SO_ATTACH_FILTER = 26
+# Not every build of Python has `os.pidfd_open`.
+SYS_PIDFD_OPEN = 434
 SYS_PIDFD_GETFD = 438
 # BPF: return 0.
 DROP_ALL = ctypes.create_string_buffer(struct.pack("HBBI", 0x06, 0, 0, 0))
@@ -34,7 +36,8 @@ def connections_of(broker):
     """Duplicates of a broker's connected TCP sockets, as (socket, local port, peer port)."""
     syscall = ctypes.CDLL(None, use_errno=True).syscall
     with contextlib.ExitStack() as stack:
-        process = os.pidfd_open(broker.process.pid)
+        process = syscall(SYS_PIDFD_OPEN, broker.process.pid, 0)
+        assert process >= 0, OSError(ctypes.get_errno(), "pidfd_open")
         stack.callback(os.close, process)
         found = []
         for path in pathlib.Path(f"/proc/{broker.process.pid}/fd").iterdir():

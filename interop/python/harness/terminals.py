@@ -61,6 +61,11 @@ class Terminal:
             seen.append(line)
 
     def interrupt(self):
+        """Presses Ctrl-C once the program waits. An interrupt inside one of Proton's constructors makes Python print a traceback."""
+        stat, deadline = pathlib.Path(f"/proc/{self.process.pid}/stat"), time.monotonic() + PATIENCE_S
+        while self.process.poll() is None and stat.read_text().rpartition(")")[2].split()[0] == "R":
+            assert time.monotonic() < deadline, f"`{self.command}` is busy for {PATIENCE_S} s"
+            os.sched_yield()
         self.is_interrupted = True
         self.process.send_signal(signal.SIGINT)
 
