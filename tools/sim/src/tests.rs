@@ -438,10 +438,12 @@ fn joins_keep_the_order_of_publications() {
     }
 }
 
-/// A hub's event waited behind that of a leaf, and lost its own barrier.
+/// A hub's event waited behind that of a leaf, and lost its own barrier. A hub joined on what it had only from the other hub.
 #[test]
-fn two_joins_to_one_channel_keep_their_barriers() {
-    passes(network::run_order, Plan { operations: 400, ..of_seed(10_600_425, PLAN) });
+fn joins_from_leaves_and_hubs_keep_their_barriers() {
+    for (seed, operations) in [(10_600_425, 400), (10_800_049, 100)] {
+        passes(network::run_order, Plan { operations, ..of_seed(seed, PLAN) });
+    }
 }
 
 /// A relay answered in the place of a neighbour whose entries had just arrived, so the entry broker gave up its copies.

@@ -100,6 +100,17 @@ fn has_durable(state: &State, store: StoreKey, event: &StoredEvent) -> bool {
         || local.durable_before(u64::MAX).any(|filter| postroad_topics::matches(filter, topic))
 }
 
+/// Whether a leaf's event gets this hub's barrier from a further join. That covers only the publications that the leaf has sent here
+/// itself, so it is not enough that the event's publication has arrived, perhaps from another hub.
+pub(super) fn needs_floor(state: &State, store: StoreKey, event: &StoredEvent) -> bool {
+    let (channel, publications) = (&state.stores[store], &state.federation.publications);
+    let mut joins = channel.joins_out.iter().filter_map(|key| state.joins.get(key));
+    barrier_of(event).is_some_and(|it| it.is_of_leaf)
+        && !channel.is_hidden
+        && joins.any(|it| namesake_of(state, it).is_some())
+        && publications.order.stamps.is_kept(&publications.local.outward(&channel.name))
+}
+
 /// Lets a copy with a barrier wait on its way into `$topics`, or into the channel of its topic. `None` if it need not wait.
 pub(crate) fn hold_publication(
     broker: &mut Broker,
@@ -131,15 +142,10 @@ pub(crate) fn hold_joined(
     let own = barrier_of(event).filter(|barrier| {
         let is_mixed =
             channel_mode::has_subscribers(channel) && channel_mode::takes_publications(state, channel);
-        // A hub's own barrier only covers those publications of a leaf that have arrived.
-        let gets_new_barrier = || {
-            let mut joins = channel.joins_out.iter().filter_map(|key| state.joins.get(key));
-            barrier.is_of_leaf && joins.any(|it| namesake_of(state, it).is_some())
-        };
+        let is_early = || extra.origin.is_some_and(|origin| !holds::has_taken(state, store, origin));
         is_enabled(state)
             && barrier.entry != own_digest(state)
-            && (is_mixed || gets_new_barrier())
-            && extra.origin.is_some_and(|origin| !holds::has_taken(state, store, origin))
+            && ((is_mixed && is_early()) || needs_floor(state, store, event))
     });
     let (name, mut extra) = (channel.name.to_string(), extra.clone());
     let entry = match holds::entry_for_join(state, &(name.clone(), extra.provenance.last_store())) {

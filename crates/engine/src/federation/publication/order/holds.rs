@@ -329,7 +329,7 @@ fn release_first(broker: &mut Broker, queue: StoreKey, hold: &mut Hold) -> Optio
         let is_taken = origin.is_some_and(|origin| has_taken(state, store, origin));
         let is_due = sequence <= hold.floor
             || (barrier_of(&event).is_none() && has_predecessors(state, store, &event).unwrap_or(true))
-            || is_taken;
+            || (is_taken && !(channel.is_some() && barriers::needs_floor(state, store, &event)));
         if !is_due || !broker.load_or_wait(queue, id, Task::Talk) {
             return None;
         }
