@@ -105,7 +105,7 @@ fn require<'a>(tools: impl IntoIterator<Item = &'a Tool>) -> Result<(), String> 
 }
 
 impl Tool {
-    /// What is needed and what is there; none if the machine's version serves.
+    /// The required and the installed version, as a message; `None` if the installed one is recent enough.
     fn lack(&self) -> Option<String> {
         let output = run::output(Command::new("sh").args(["-c", self.probe])).unwrap_or_default();
         let oldest = self.oldest.trim();
