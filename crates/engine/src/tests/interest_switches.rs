@@ -2,6 +2,7 @@
 
 use super::meaning::{linked, play};
 use super::network::Network;
+use super::topic_filters::excluding;
 use super::virtual_topics::configure;
 use crate::admin::{Declared, InterestRequest, InterestView, PolicyRequest, Request, Response};
 use postroad_model::compatibility::{Behaviour, Compatibility};
@@ -239,6 +240,31 @@ fn a_join_names_the_subscribers_that_it_cuts_off_unless_a_rule_keeps_the_topic_m
         assert_eq!([0, 1].map(|at| is_explained(&mut net, at, "rates", 1)), [is_kept; 2]);
     }
     proves("INT-18");
+}
+
+#[test]
+fn a_join_names_a_peer_that_is_offline_or_whose_link_excludes_the_channel() {
+    for is_offline in [false, true] {
+        let mut net = linked(&[(0, 1), (0, 2), (1, 2)]);
+        if !is_offline {
+            net.link(0, "b", 1, excluding("rates"));
+            net.link(0, "c", 2, excluding("rates"));
+        }
+        play(&mut net, "ab: channel rates\nc: channel audit\nb: object rates::billing\npass 9");
+        net.down = is_offline.then_some(1);
+        net.cut();
+        play(&mut net, "pass 9");
+        let settings =
+            JoinSettings { source: "rates".into(), destination: "audit@c".into(), ..Default::default() };
+        let Ok(Response::Join(join)) = net.brokers[0].ask(Request::CreateJoin { name: None, settings })
+        else {
+            panic!("no join")
+        };
+        assert!(join.warnings.iter().any(|it| it.contains("'b'")), "{is_offline}: {:?}", join.warnings);
+        net.down = None;
+        play(&mut net, "pass 20");
+        assert_eq!(shown(&mut net, 1, "rates").mode.mode, "joins");
+    }
 }
 
 #[test]

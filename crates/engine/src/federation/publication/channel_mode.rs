@@ -112,8 +112,10 @@ impl Exchange {
     pub(crate) fn of_subscribed(state: &State) -> impl Iterator<Item = (&Store, Self)> {
         state.federation.publications.exchanges.iter().filter_map(|(name, exchange)| {
             let channel = state.store(*state.channels.get(name)?)?;
-            (has_subscribers(channel) || !forward::subscribed_brokers(state, name, true).is_empty())
-                .then_some((channel, *exchange))
+            let is_subscribed = has_subscribers(channel)
+                || !forward::subscribed_brokers(state, name, true).is_empty()
+                || forward::announcing_brokers(state, name).next().is_some();
+            is_subscribed.then_some((channel, *exchange))
         })
     }
 
@@ -133,9 +135,11 @@ impl Exchange {
         }
         let stops_all = self.sends && !now.sends;
         let mut brokers = forward::subscribed_brokers(state, name, stops_all);
-        brokers.retain(|it| {
-            stops_all || (self.feeds_peers && !now.feeds_peers && state.federation.is_connected(it))
-        });
+        if !stops_all {
+            // A peer leaves the topic mode also if it gets the topic only from others, or is offline now.
+            brokers.extend(forward::announcing_brokers(state, name));
+            brokers.retain(|it| self.feeds_peers && !now.feeds_peers && state.federation.peers.lead_to(it));
+        }
         if !brokers.is_empty() {
             let brokers = listed(brokers.iter().copied());
             warnings.push(if stops_all {

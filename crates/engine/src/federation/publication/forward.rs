@@ -410,6 +410,14 @@ pub(crate) fn subscribed_brokers<'s>(
     brokers
 }
 
+/// The other brokers that announce a subscription to a topic by its name, whether or not a route admits it.
+pub(crate) fn announcing_brokers<'s>(state: &'s State, name: &str) -> impl Iterator<Item = &'s str> {
+    let key = Key::Topic(state.federation.publications.local.outward(name));
+    state.federation.routing.network.iter().flat_map(move |network| {
+        network.wanting(&key).into_iter().filter_map(|it| network.name(it.broker)).map(|name| &**name)
+    })
+}
+
 fn is_published_for(state: &State, name: &str, broker: &str, filter: &str) -> bool {
     let mut next_hops = state.federation.publications.remote.next_hops(filter, broker);
     state.channels.get(name).is_none_or(|key| !Switch::Send.is_off(state, &state.stores[*key]))
