@@ -5,7 +5,7 @@ use crate::federation::flow::parked;
 use crate::federation::ownership::{agreement, new_peers, orderly_stop};
 use crate::federation::peer::retire::Retiring;
 use crate::federation::peer::{operations, roster};
-use crate::federation::publication::order::{holds, stamps};
+use crate::federation::publication::order::{holds, new_hub, stamps};
 use crate::federation::publication::subscription::{follow, stand_in};
 use crate::federation::publication::{
     bridge_echo, forward, leaf_summary, mode_change, rebuilt_hub, receipts, remote_subscribers,
@@ -87,7 +87,7 @@ pub(crate) fn talk(broker: &mut Broker) -> bool {
     }
     let unplanned = follow::review_due(broker, is_tick) || unplanned;
     stand_in::follow(&mut broker.storage);
-    let more_topics = remote_subscribers::follow_topics(broker);
+    let more_topics = remote_subscribers::follow_topics(broker) || new_hub::copy_backlogs(broker);
     let has_moved = broker.state().federation.routing.topology != topology;
     if has_moved && broker.state().federation.peers.activemq.is_near {
         leaf::end_second_gateways(broker);

@@ -116,6 +116,7 @@ pub(crate) use publication::mode_change::{
     is_marked as is_kept_for_channel, is_owed as is_owed_to_channel, mark_join_copy, must_join_wait,
 };
 pub(crate) use publication::order::barriers::{hold_publication, mark_copy as set_barrier};
+pub(crate) use publication::order::new_hub::lacks_backlog as hub_lacks_backlog;
 pub(crate) use publication::order::stamps::{note_stored as on_publication_stored, stamp_copy};
 
 // A subscription belongs to the network: its backlog is a queue that the brokers share.

@@ -411,7 +411,10 @@ impl Storage {
                 return Err(Stop::Paused);
             }
             let is_standby = join.settings.role == JoinRole::Standby;
-            if self.state.has_predecessor(join) || federation::must_join_wait(&mut self.state, key) {
+            if self.state.has_predecessor(join)
+                || federation::hub_lacks_backlog(&self.state, key)
+                || federation::must_join_wait(&mut self.state, key)
+            {
                 self.work.wake_by(self.state.now.mono.saturating_add(RETRY_MS.0), Task::Join(key));
                 return Err(Stop::Predecessor);
             }

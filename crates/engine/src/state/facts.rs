@@ -36,6 +36,7 @@ pub(crate) struct Facts {
     pub(crate) hub_filters: BTreeSet<(BrokerId, String)>,
     pub(crate) closed_channels: BTreeSet<(BrokerId, String)>,
     pub(crate) routing_peers: BTreeSet<(String, BrokerId)>,
+    pub(crate) new_hubs: BTreeSet<String>,
     pub(crate) delegation: Option<Delegation>,
     pub(crate) resolved_homes: BTreeSet<String>,
     pub(crate) delays: TrackedMap<(Place, EventId), RedeliveryDelay>,
@@ -86,6 +87,7 @@ impl Storage {
             Fact::RoutedByPeer { channel, peer, holds } => {
                 include(&mut facts.routing_peers, (channel, peer), holds);
             }
+            Fact::NewHub { name, holds } => include(&mut facts.new_hubs, name, holds),
             Fact::Delegation(delegation) => facts.delegation = delegation,
             Fact::HomeResolved { subscription, holds } => {
                 include(&mut facts.resolved_homes, subscription, holds);
@@ -173,6 +175,7 @@ impl Facts {
             hub_filters,
             closed_channels,
             routing_peers,
+            new_hubs,
             delegation: _,
             resolved_homes,
             delays: _,
@@ -213,6 +216,9 @@ impl Facts {
         }
         for (channel, peer) in routing_peers {
             visit(Fact::RoutedByPeer { channel: channel.clone(), peer: *peer, holds: true });
+        }
+        for name in new_hubs {
+            visit(Fact::NewHub { name: name.clone(), holds: true });
         }
         for subscription in resolved_homes {
             visit(Fact::HomeResolved { subscription: subscription.clone(), holds: true });
@@ -266,6 +272,7 @@ fn survives_salvage(state: &State, fact: &Fact, lost_state: bool) -> bool {
         | Fact::HubFilter { .. }
         | Fact::ClosedChannel { .. }
         | Fact::RoutedByPeer { .. }
+        | Fact::NewHub { .. }
         | Fact::HomeResolved { .. }
         | Fact::MqiAttributes(_)
         | Fact::Advertised { .. }

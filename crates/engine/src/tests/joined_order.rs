@@ -148,3 +148,47 @@ fn a_full_channel_makes_no_dead_letters_of_the_events_that_waited_at_a_barrier()
     play(&mut net, "a: resume t/a->t/a@b\npass 90\nb: channel t/a capacity=100; consume N t/a::N credit=99");
     play(&mut net, "pass 40\nb: got N = 1..30");
 }
+
+/// The leaf `a` with the hub `b`, and behind that the router `c` and the leaf `d`.
+fn leaf_and_distant_brokers() -> Network {
+    let mut net = Network::new(&["a", "b", "c", "d"]);
+    configure(&mut net, "ad", |settings| settings.leaf = true);
+    for (from, name, to) in [(0, "b", 1), (1, "c", 2), (3, "c", 2)] {
+        net.link(from, name, to, LinkSettings::default());
+    }
+    play(&mut net, "abcd: channel t/a\npass 3");
+    net
+}
+
+#[test]
+fn a_leafs_join_beyond_its_hub_keeps_the_order() {
+    for (name, at, restart) in [("c", 2, "wait 0"), ("d", 3, "restart checkpoint")] {
+        let mut net = leaf_and_distant_brokers();
+        play(&mut net, &format!("a: join t/a->t/a@{name} filter=\"k = 1\"\n{name}: {WILDCARD}\npass 9"));
+        publish_through_outage(&mut net, restart);
+        assert_in_order(&net, at, "W", 90, name);
+    }
+}
+
+#[test]
+fn a_leafs_joined_event_waits_for_the_publications_that_its_hub_still_keeps() {
+    let mut net = leaf_and_distant_brokers();
+    net.link(1, "d", 3, excluding("t/#"));
+    play(&mut net, &format!("a: join t/a->t/a@d\nd: {WILDCARD}\npass 9"));
+    net.down = Some(2);
+    net.cut_at(&[2]);
+    play(&mut net, "pass 9\na: publish topic://t/b 0; publish t/a 1\npass 9\nd: stored t/a = 1; got W =");
+    net.down = None;
+    play(&mut net, "pass 20\nd: got W = 0 1");
+}
+
+#[test]
+fn a_leafs_joined_event_whose_publication_never_comes_is_published_beyond_its_hub() {
+    for (name, at) in [("c", 2), ("d", 3)] {
+        let mut net = leaf_and_distant_brokers();
+        let join = format!("t/a->t/a@{name}");
+        play(&mut net, &format!("a: join {join}; pause {join}; publish t/a 0 1 2"));
+        play(&mut net, &format!("{name}: {WILDCARD}\npass 9\na: resume {join}\npass 2"));
+        assert_in_order(&net, at, "W", 3, name);
+    }
+}

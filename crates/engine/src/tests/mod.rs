@@ -55,6 +55,7 @@ mod mode_changes;
 mod network;
 mod network_topics;
 mod networks;
+mod new_hubs;
 mod objects;
 mod outages;
 mod owners;

@@ -23,7 +23,7 @@ const OTHER_STORE: Tag = *b"\xf9pr<";
 const FOR_CHANNEL: Tag = *b"\xf9chn";
 /// The entry broker and the sequence number of a barrier, which is no part of a stamp. Its number is no distance.
 const BARRIER: Tag = *b"\xf9bar";
-/// The same for the barrier of a leaf.
+/// The same for a leaf's join to its hub.
 const LEAF_BARRIER: Tag = *b"\xf9bal";
 /// The entries of a stamp that count towards [`super::MAX_STORES`]. A longer one gets the protection of subscription markers.
 const SHORT: usize = 3;
@@ -82,7 +82,7 @@ pub struct Barrier {
     pub entry: Digest,
     /// The first number that need not arrive before the copy.
     pub sequence: u64,
-    /// That broker is a leaf, whose numbers mean nothing beyond its hub.
+    /// That broker is a leaf, and the join leads to one of its hubs, where the barrier ends.
     pub is_of_leaf: bool,
 }
 

@@ -80,6 +80,7 @@ impl RawFact {
                 let (broker, name) = of_broker(both)?;
                 Fact::KnownLink { broker, name, link: self.parse(from_json)? }
             }
+            ("~new-hub", _) => Fact::NewHub { name, holds },
             ("~leaf", "delegation") => Fact::Delegation(self.parse(from_json)?),
             ("~resolved-home", _) => Fact::HomeResolved { subscription: name, holds },
             ("~delayed", name) => {
@@ -179,6 +180,7 @@ impl From<Fact> for RawFact {
             Fact::RoutedByPeer { channel, peer, holds } => {
                 Self::new("~routed", format!("{peer} {channel}"), flag(holds))
             }
+            Fact::NewHub { name, holds } => Self::new("~new-hub", name, flag(holds)),
             Fact::Delegation(delegation) => {
                 Self::new("~leaf", "delegation", delegation.as_ref().map(to_json))
             }

@@ -101,6 +101,13 @@ pub enum Fact {
         /// Whether the fact holds.
         holds: bool,
     },
+    /// At a leaf: a hub has yet to get a copy of the publications that waited for the other hubs when it was first linked (NET-1504).
+    NewHub {
+        /// The hub's name.
+        name: String,
+        /// Whether the fact holds.
+        holds: bool,
+    },
     /// At a leaf: the publications that one hub alone gets (NET-1507).
     Delegation(Option<Delegation>),
     /// A subscription no longer waits for its unreachable home. This holds until the home returns or is replaced.

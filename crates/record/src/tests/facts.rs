@@ -27,7 +27,7 @@ macro_rules! names {
 names! {
     Configured, Compatibility, ClockSteps, FileUsers, Disowned, Resends, RefusedPeer, Replaced, Rebuilt, Backfilled,
     HubFilter, Delegation, HomeResolved, MqiAttributes, Advertised, Instances, Delayed, UserIdentity, Leftover, Missed,
-    TemporaryQueue, Suspended, KnownLink, ClosedChannel, RoutedByPeer
+    TemporaryQueue, Suspended, KnownLink, ClosedChannel, RoutedByPeer, NewHub
 }
 
 fn queue(name: &str, json: &str) -> Fact {
@@ -136,6 +136,7 @@ fn samples() -> Vec<Fact> {
         known_link(hub),
         Fact::ClosedChannel { broker: hub, name: "news".into(), holds: true },
         Fact::RoutedByPeer { channel: "news".into(), peer: hub, holds: true },
+        Fact::NewHub { name: "hub".into(), holds: true },
     ]
 }
 

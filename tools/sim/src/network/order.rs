@@ -1,7 +1,7 @@
 //! Two hubs and three branches with durable subscribers. Clients at every broker publish, while brokers crash, lines are cut or stall,
 //! and links are stopped or change their cost. Each subscriber must get each publisher's publications once and in order (HI-8).
 //!
-//! With every fourth seed, joins carry the events of one topic as well.
+//! With every fourth seed, joins carry the events of one topic along links as well. With every eighth, they lead from branch to branch.
 //!
 //! The features make branches leaves. `deliveries` has the checks, in which a subscription counts as an exclusive queue.
 
@@ -53,7 +53,9 @@ pub(super) fn play(network: &mut Network, plan: &Plan) -> Result<(), Violation> 
         BRANCHES.into_iter().for_each(|branch| define(network, (branch, branch % 2), 5, true));
     }
     if plan.seed % 4 == 1 {
-        define_joins(network);
+        define_joins(network, &LINKS, 4);
+    } else if plan.seed % 8 == 2 {
+        define_joins(network, &[(2, 3), (2, 4), (3, 4)], 2);
     }
     wait(network, 20)?;
     while network.tally.operations < plan.operations {
@@ -95,14 +97,14 @@ fn define(network: &mut Network, (from, to): (usize, usize), cost: u16, enabled:
     });
 }
 
-/// Defines the channel of a topic that only wildcards match, and joins it along some links.
-fn define_joins(network: &mut Network) {
+/// Defines the channel of a topic that only wildcards match, and joins it in one in `rarity` directions between these brokers.
+fn define_joins(network: &mut Network, pairs: &[(usize, usize)], rarity: u64) {
     for node in &mut network.nodes {
         let request = Request::PutChannel { name: JOINED.into(), settings: ChannelSettings::default() };
         node.push(Input::Admin(Box::new(request)));
     }
-    for (from, to) in LINKS.into_iter().flat_map(|(one, other)| [(one, other), (other, one)]) {
-        if network.random.one_in(4) {
+    for (from, to) in pairs.iter().flat_map(|&(one, other)| [(one, other), (other, one)]) {
+        if network.random.one_in(rarity) {
             let destination = format!("{JOINED}@{}", NAMES[to]);
             network.note(|| format!("{} joins {JOINED} to {destination}", NAMES[from]));
             let settings = JoinSettings { source: JOINED.into(), destination, ..JoinSettings::default() };

@@ -36,8 +36,7 @@ pub(crate) fn is_second_copy(state: &State, conn: ConnId, queue: &Store, event: 
         let other = state.store(joins::join_queue(state, join.key)?)?;
         Some(
             other.log.first().is_none_or(|oldest| age(other.corrected(oldest.event()).arrived) > arrived)
-                && state.fanout.filters.has(&topic, &join.reader)
-                && forward::lets_topic_pass(state, hub, &topic),
+                && forward::is_sent_to(state, hub, &topic),
         )
     };
     let links = &state.federation.peers.links;

@@ -445,6 +445,12 @@ pub(crate) fn lets_topic_pass(state: &State, to: &str, topic: &str) -> bool {
     passes_to(state, to, topic, state.federation.is_leaf())
 }
 
+/// Whether a neighbour wants the publications of a topic, and may get them.
+pub(crate) fn is_sent_to(state: &State, to: &str, topic: &str) -> bool {
+    custody::topic_join(state, to).is_some_and(|join| state.fanout.filters.has(topic, &join.reader))
+        && lets_topic_pass(state, to, topic)
+}
+
 /// Whether this broker's own filters or ACL entries keep a publication from a neighbour. `name` is its topic in the network.
 pub(crate) fn is_withheld_from(state: &State, to: &str, name: &str) -> bool {
     !passes_to(state, to, &state.federation.publications.local.inward(name), false)

@@ -487,6 +487,7 @@ pub(crate) fn make_topic_join(storage: &mut Storage, to: &str, destination: Stri
     if storage.state.join_index.by_name.contains_key(&name) {
         return;
     }
+    order::new_hub::note_join(storage, to);
     let source = storage.topic_log();
     let cursor = storage.state.store(source).map_or(0, Store::last_id);
     let settings = JoinSettings {

@@ -8,8 +8,9 @@
 use super::{holds, is_enabled, own_digest, stamp_in};
 use crate::broker::Broker;
 use crate::channel::switch_off::Switch;
+use crate::federation::peer::connection::Link;
 use crate::federation::publication::receipts::next_towards;
-use crate::federation::publication::{channel_mode, custody, forward};
+use crate::federation::publication::{channel_mode, forward};
 use crate::join::Join;
 use crate::message::transit::{came_from, topic_of};
 use crate::state::State;
@@ -39,7 +40,7 @@ pub(crate) fn mark_copy(state: &State, join: JoinKey, event: &StoredEvent, copy:
     copy.provenance.set_barrier(barrier);
 }
 
-/// The barrier that an event has come with. That of a leaf ends at its hub, which is the entry broker.
+/// The barrier that an event has come with. That of a leaf's join to its hub ends there, because the hub is the entry broker.
 fn inherited(extra: &Extra) -> Option<Barrier> {
     extra.provenance.barrier().filter(|it| !it.is_of_leaf)
 }
@@ -72,22 +73,32 @@ fn for_join(state: &State, join: &Join, channel: &Store, before: Option<&Extra>)
             return Some(barrier);
         }
     }
+    let peers = &state.federation.peers;
+    let hub = to.broker.as_deref().filter(|name| is_leaf && peers.lead_to(name));
     if is_leaf {
-        let hub = to.broker.as_deref()?;
-        let is_sent = state.fanout.filters.has(topic, &custody::topic_join(state, hub)?.reader);
-        (is_sent && forward::lets_topic_pass(state, hub, topic)).then_some(())?;
+        let mut hubs = peers.links.values().filter_map(Link::neighbour_name);
+        hubs.any(|it| hub.is_none_or(|hub| hub == it) && forward::is_sent_to(state, it, topic))
+            .then_some(())?;
     }
     let is_published = !before.is_some_and(|extra| extra.is_local)
         && !Switch::Send.is_off(state, channel)
         && settings::goes_abroad(state, topic);
-    is_published.then(|| Barrier { entry: own_digest(state), sequence: log.next_id, is_of_leaf: is_leaf })
+    is_published.then(|| Barrier {
+        entry: own_digest(state),
+        sequence: log.next_id,
+        is_of_leaf: hub.is_some(),
+    })
 }
 
 /// The broker that has set a barrier. Only durable subscribers wait for one that is unreachable.
 fn entry_of(state: &mut State, store: StoreKey, event: &StoredEvent, barrier: Barrier) -> Option<BrokerId> {
     let neighbour = came_from(event.extra.as_deref()).filter(|it| Digest::of_broker(*it) == barrier.entry);
     holds::entry_in_hold(state, barrier.entry).or(neighbour).or_else(|| {
-        let entry = holds::known_entry(state, barrier.entry)?;
+        // One leaf has no roster of another.
+        let entry = holds::known_entry(state, barrier.entry).or_else(|| {
+            let path = &event.extra.as_ref()?.transit.as_ref()?.path;
+            path.iter().copied().find(|it| Digest::of_broker(*it) == barrier.entry)
+        })?;
         (next_towards(state, entry, &[], None).is_some() || has_durable(state, store, event)).then_some(entry)
     })
 }

@@ -3,10 +3,10 @@
 //!
 //! A request goes from neighbour to neighbour, and its replies come back on the same route. The receiver repeats it once a second.
 
+use super::leaf_floor::{self, HubBarrier};
 use super::{holds, own_sequence, stamps};
 use crate::broker::Broker;
 use crate::command::ConnId;
-use crate::federation::flow::joins;
 use crate::federation::peer::connection::Link;
 use crate::federation::publication::custody;
 use crate::federation::publication::receipts::{MAX_PATH, next_towards};
@@ -16,7 +16,7 @@ use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::role::kept_queue;
-use postroad_model::id::{BrokerId, EventId};
+use postroad_model::id::BrokerId;
 use postroad_network::Feature;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -33,19 +33,18 @@ pub(crate) struct Floor {
     sequence: u64,
     /// The brokers from the receiver on that a request has passed, and that a reply has yet to pass.
     path: Vec<BrokerId>,
+    /// In the reply of a leaf, once it has passed its hub.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    hub: Option<HubBarrier>,
 }
 
 /// The requests whose last reply was below their sequence number, by receiver. Each receipt may raise the floor.
 #[derive(Debug, Default)]
 pub(super) struct OpenRequests(BTreeMap<BrokerId, Floor>);
 
-/// At a leaf, for each hub: a sequence number that it has asked for, and the next id of the hub's queue at that time.
-#[derive(Debug, Default)]
-pub(super) struct LeafMarks(BTreeMap<BrokerId, (u64, EventId)>);
-
 /// Asks an entry broker whether publications up to `sequence` may be delivered.
 pub(super) fn request(storage: &mut Storage, entry: BrokerId, sequence: u64) {
-    pass_request(storage, Floor { entry, sequence, path: Vec::new() });
+    pass_request(storage, Floor { entry, sequence, path: Vec::new(), hub: None });
 }
 
 /// Sends a request on. Beside an older broker or a one-way link, no reply can come, so the order is not kept.
@@ -109,7 +108,9 @@ pub(crate) fn reply(broker: &mut Broker, receiver: BrokerId) -> Vec<BrokerId> {
     if interest::draining_to(state).any(|to| to == name) {
         floor = 0;
     } else if state.federation.is_leaf() {
-        floor = floor.min(floor_of_leaf(state, (receiver, &name), request.sequence));
+        let is_hub = state.federation.peers.lead_to(&name);
+        let hub = request.path.last().copied().filter(|_| !is_hub).unwrap_or(receiver);
+        floor = floor.min(leaf_floor::floor_for(state, hub, request.sequence));
     }
     let mut awaited = Vec::new();
     for (kept_for, queue) in custody::kept_queues(state) {
@@ -130,23 +131,6 @@ pub(crate) fn reply(broker: &mut Broker, receiver: BrokerId) -> Vec<BrokerId> {
     awaited
 }
 
-/// A leaf's publications have no stamps. Those below a sequence number have arrived once the hub has emptied its queue up to the
-/// place that was last when it asked.
-fn floor_of_leaf(state: &mut State, (hub, name): (BrokerId, &str), sequence: u64) -> u64 {
-    let Some(join) = custody::topic_join(state, name) else { return sequence };
-    let Some(queue) = joins::join_queue(state, join.key).and_then(|key| state.store(key)) else {
-        return sequence;
-    };
-    let uncopied = state.stores[join.source].log.first_from(state.join_position(join.key));
-    let now = (uncopied.map_or(sequence, |it| it.event().id.min(sequence)), queue.next_id);
-    let first = queue.log.first().map(|it| it.event().id);
-    let marks = &mut state.federation.publications.order.leaf_marks.0;
-    let mark = marks.remove(&hub).filter(|_| first.is_some()).unwrap_or(now);
-    let has_passed = first.is_none_or(|first| first >= mark.1);
-    marks.insert(hub, if has_passed { now } else { mark });
-    if has_passed { mark.0 } else { 0 }
-}
-
 /// The lowest sequence number in a queue of kept publications. An `heir` is owed only those that its own roster wants.
 fn oldest_kept(state: &State, queue: postroad_model::id::StoreKey, heir: Option<BrokerId>) -> u64 {
     let log = &state.stores[queue].log;
@@ -163,8 +147,14 @@ fn oldest_kept(state: &State, queue: postroad_model::id::StoreKey, heir: Option<
 /// Takes a reply, or sends it to the next broker on its route back.
 pub(crate) fn hear_reply(storage: &mut Storage, mut reply: Floor) {
     match reply.path.pop().map(|next| storage.state.federation.peers.conn_to(next)) {
-        None => holds::raise_floor(storage, reply.entry, reply.sequence),
-        Some(Some(conn)) => say(storage, conn, &Word::Floor(reply)),
+        None => match reply.hub {
+            Some(barrier) => holds::await_hub(storage, reply.entry, reply.sequence, barrier),
+            None => holds::raise_floor(storage, reply.entry, reply.sequence),
+        },
+        Some(Some(conn)) => {
+            reply.hub = reply.hub.or_else(|| HubBarrier::for_leaf(&storage.state, reply.entry));
+            say(storage, conn, &Word::Floor(reply));
+        }
         Some(None) => {}
     }
 }

@@ -1,6 +1,7 @@
 //! The receiver's part: publications wait in the queue `$held/ENTRY` while an earlier one for a durable subscriber here is missing.
 
 use super::barriers::{self, barrier_of};
+use super::leaf_floor::HubBarrier;
 use super::{floor, is_enabled, stamp_of};
 use crate::admin::BlockedView;
 use crate::broker::Broker;
@@ -53,12 +54,23 @@ struct Hold {
     floor: u64,
     /// The end of the request for the floor that is not fully answered.
     asked: Option<u64>,
+    /// The entry broker is a leaf, and its next floor waits for that of its hub.
+    behind_hub: Option<LeafFloor>,
     /// The monotonic time at which the first one began to wait.
     since: u64,
     /// The latest tries that found a channel full.
     channel_wait: Option<ChannelWait>,
     /// The first one is due, and its store is full.
     lacks_room: bool,
+}
+
+/// A leaf's floor that holds here once the publications below its hub's barrier have been delivered.
+#[derive(Clone, Copy, Debug)]
+struct LeafFloor {
+    floor: u64,
+    barrier: HubBarrier,
+    /// The hub's floor has reached the barrier. Some of those publications may still wait in the hub's hold.
+    has_arrived: bool,
 }
 
 /// The holds, by their entry brokers.
@@ -75,6 +87,7 @@ impl Hold {
             last_joined: BTreeMap::new(),
             floor: 0,
             asked: None,
+            behind_hub: None,
             since,
             channel_wait: None,
             lacks_room: false,
@@ -96,6 +109,11 @@ impl Hold {
 
     fn origins_like(&mut self, event: &StoredEvent) -> &mut BTreeSet<Origin> {
         if barrier_of(event).is_some() { &mut self.joined } else { &mut self.origins }
+    }
+
+    fn raise_floor(&mut self, floor: u64) {
+        self.floor = self.floor.max(floor);
+        self.asked.take_if(|asked| *asked <= floor);
     }
 
     fn last(&self) -> u64 {
@@ -248,10 +266,35 @@ pub(crate) fn is_held(state: &State, entry: BrokerId, origin: Origin) -> bool {
 
 /// An entry broker keeps nothing for this one below `floor`.
 pub(super) fn raise_floor(storage: &mut Storage, entry: BrokerId, floor: u64) {
-    let Some(hold) = holds(&mut storage.state).get_mut(&Digest::of_broker(entry)) else { return };
-    hold.floor = hold.floor.max(floor);
-    hold.asked.take_if(|asked| *asked <= floor);
+    for hold in holds(&mut storage.state).values_mut() {
+        if hold.entry == entry {
+            hold.raise_floor(floor);
+        } else if let Some(leaf) = hold.behind_hub.as_mut().filter(|it| it.barrier.broker == entry) {
+            leaf.has_arrived |= floor >= leaf.barrier.sequence;
+        }
+    }
     storage.work.schedule(Task::Talk);
+}
+
+/// A hub has all publications of its leaf below `floor`. An earlier barrier of that hub stays, so that steady traffic can't outrun it.
+pub(super) fn await_hub(storage: &mut Storage, leaf: BrokerId, floor: u64, barrier: HubBarrier) {
+    let hold = holds(&mut storage.state).get_mut(&Digest::of_broker(leaf));
+    let Some(hold) = hold.filter(|it| floor > it.floor) else { return };
+    hold.behind_hub.take_if(|it| it.barrier.broker != barrier.broker);
+    let awaited = hold.behind_hub.get_or_insert(LeafFloor { floor, barrier, has_arrived: false }).barrier;
+    floor::request(storage, awaited.broker, awaited.sequence);
+}
+
+/// Raises the floor of a leaf's hold, if the publications below its hub's barrier have been delivered.
+fn follow_hub(state: &mut State, hold: &mut Hold) {
+    let is_delivered = |leaf: &mut LeafFloor| {
+        let of_hub = holds(state).get(&Digest::of_broker(leaf.barrier.broker));
+        let first = of_hub.and_then(|it| it.waiting.first());
+        leaf.has_arrived && first.is_none_or(|(sequence, _)| *sequence >= leaf.barrier.sequence)
+    };
+    if let Some(leaf) = hold.behind_hub.take_if(is_delivered) {
+        hold.raise_floor(leaf.floor);
+    }
 }
 
 /// Releases the publications whose turn has come, and asks about the others; whether there is more to do.
@@ -264,6 +307,7 @@ pub(crate) fn review(broker: &mut Broker, is_tick: bool) -> bool {
             hold.asked = None;
             end_wait_if_due(&mut broker.storage.state, queue, &mut hold);
         }
+        follow_hub(&mut broker.storage.state, &mut hold);
         let before = left;
         while left > 0 && release_first(broker, queue, &mut hold).is_some() {
             // The publication of a join's event waits at the same barrier.

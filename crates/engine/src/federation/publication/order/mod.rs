@@ -3,10 +3,13 @@
 //! The entry broker `stamps` a publication with its predecessor for each durable filter. A receiver that lacks a predecessor lets the
 //! publication wait in `holds`, and asks the entry broker for the `floor`: the oldest publication that it still keeps for the receiver.
 //! `receipts` resends what is missing, and `resends` tracks that. `barriers` keep the copies that joins make from overtaking.
+//! A leaf's hubs are its entry brokers: `leaf_floor` resolves its barriers, and `new_hub` gives a further hub its backlog.
 
 pub(crate) mod barriers;
 pub(crate) mod floor;
 pub(crate) mod holds;
+mod leaf_floor;
+pub(crate) mod new_hub;
 pub(crate) mod resends;
 pub(crate) mod stamps;
 
@@ -22,7 +25,8 @@ pub(crate) struct Order {
     pub(crate) stamps: stamps::Stamps,
     holds: holds::Holds,
     requests: floor::OpenRequests,
-    leaf_marks: floor::LeafMarks,
+    leaf_marks: leaf_floor::LeafMarks,
+    backlog_copies: new_hub::Copies,
 }
 
 pub(crate) const fn is_enabled(state: &State) -> bool {

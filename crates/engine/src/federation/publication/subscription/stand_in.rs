@@ -18,6 +18,7 @@ use crate::federation::publication::subscription::register::{Life, Register};
 use crate::federation::publication::subscription::{entry, fill_markers};
 use crate::federation::publication::{custody, forward};
 use crate::message::transit;
+use crate::message::transit::topic_of;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::role;
@@ -231,9 +232,15 @@ pub(crate) fn delegate<'s>(state: &'s State, topic: &str, id: EventId) -> Option
     let Delegation { hub, name, first, end } = state.facts.delegation.as_ref()?;
     let is_delegated = (*first..end.unwrap_or(EventId::MAX)).contains(&id)
         && subscription::is_of_network(state, topic)
-        && custody::topic_join(state, name).is_some_and(|join| state.fanout.filters.has(topic, &join.reader))
-        && forward::lets_topic_pass(state, name, topic);
+        && forward::is_sent_to(state, name, topic);
     is_delegated.then_some((*hub, name.as_str()))
+}
+
+/// At a leaf: whether a publication in the queue for a hub is for that hub alone.
+pub(crate) fn is_delegated(state: &State, hub: &str, event: &StoredEvent) -> bool {
+    let Some((extra, name)) = event.extra.as_ref().zip(topic_of(event)) else { return false };
+    let marks = fill_markers::Marks { name, provenance: &extra.provenance };
+    state.federation.peers.rosters.all.iter().any(|(id, it)| it.name == hub && marks.is_delegated_to(*id))
 }
 
 /// A message arrives for `$topics`. If a leaf has delegated it, the subscriptions that this hub fills are marked. Otherwise it waits
