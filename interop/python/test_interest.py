@@ -1,5 +1,6 @@
 """Channels go to neighbour brokers that have subscribers, and to nobody else."""
 
+import itertools
 import json
 
 import pytest
@@ -146,3 +147,32 @@ def test_events_wait_through_a_restart_for_a_neighbour_whose_link_has_another_na
     client.receiver("c")
     client.sender("c").send(3, durable=True)
     assert b.start().connect().receiver("c::desk").accept(3) == [1, 2, 3]
+
+
+def test_diff_reload_and_save_tell_off_from_not_set(make_broker):
+    def channel(value):
+        return '[[channel]]\nname = "rates"\n' + ("" if value is None else f"can_send = {json.dumps(value)}\n")
+
+    def differences():
+        return [(it["setting"], it["file"], it["runs"]) for it in broker.api.must("GET", "config", "diff")["items"]]
+
+    def running():
+        shown = broker.show("channels", "rates")
+        return None if "can_send" in shown["not_set"] else shown["can_send"]
+
+    broker = make_broker(channel(None))
+    # Each of the six changes between the three values.
+    values = [None, False, True, None, True, False, None]
+    for before, after in itertools.pairwise(values):
+        broker.configure(channel(after))
+        assert differences() == [("can_send", after, before)]
+        changed = broker.api.must("POST", "config", "reload")["changed"]
+        assert [(it["setting"], it["from"], it["to"]) for it in changed] == [("can_send", before, after)]
+        assert (running(), differences()) == (after, [])
+    for before, after in itertools.pairwise(values):
+        words = ["clear", "rates"] if after is None else ["set", "rates", f"send={'on' if after else 'off'}"]
+        assert broker.cli("interest", *words).returncode == 0
+        assert differences() == [("can_send", before, after)]
+        assert broker.cli("config", "save").returncode == 0
+        assert (running(), differences()) == (after, [])
+    proves("INT-19")

@@ -20,7 +20,7 @@ pub(crate) enum Switch {
 impl Switch {
     pub(crate) const BOTH: [Self; 2] = [Self::Send, Self::Receive];
 
-    const fn setting(self) -> &'static str {
+    pub(crate) const fn setting(self) -> &'static str {
         match self {
             Self::Send => "can_send",
             Self::Receive => "can_receive",

@@ -3,13 +3,14 @@
 use crate::admin::{
     Change, Changed, Comparison, Difference, Refused, Response, Sources, Thing, Written, changed,
 };
+use crate::channel::switch_off::Switch;
 use crate::definition;
 use crate::definition::plain;
 use crate::manage::configure;
 use crate::manage::configure::Words;
 use crate::manage::joins;
 use crate::state::State;
-use crate::state::inherit::Heir;
+use crate::state::inherit::{Heir, POLICY_LEVEL};
 use crate::store::Store;
 use crate::topic::settings;
 use postroad_model::definition::{
@@ -130,7 +131,7 @@ impl Comparer<'_> {
         normalise: impl Fn(&mut S),
     ) -> Result<(), Refusal> {
         let name = &self.written.name;
-        self.with(running, |words, running| {
+        self.with(running, changed, |words, running| {
             let (mut settings, _) = words.settle(name, running)?;
             normalise(&mut settings);
             Ok(settings)
@@ -162,12 +163,15 @@ impl Comparer<'_> {
                 None => wanted,
             })
         };
-        self.with(stored, settle)?;
+        self.with(stored, |from, to| changed_own(state, from, to), settle)?;
         if let Some(stored) = stored.filter(|_| !state.policy_index().is_empty()) {
             let file = settle(&Words::first(self.written), None)?;
             let sources =
                 [(declared, &file), (heir, stored)].map(|(heir, it)| state.resolver().explain(heir, it).1);
-            self.note(self.written.noun, other_sources(&file, stored, &sources));
+            let (mut others, known) =
+                (other_sources(&file, stored, &sources), changed_own(state, &file, stored));
+            others.retain(|other| known.iter().all(|it| it.setting != other.setting));
+            self.note(self.written.noun, others);
         }
         Ok(())
     }
@@ -176,6 +180,7 @@ impl Comparer<'_> {
     fn with<S: Settings>(
         &mut self,
         running: Option<&S>,
+        changed: impl Fn(&S, &S) -> Vec<Change>,
         settle: impl Fn(&Words, Option<&S>) -> Result<S, Refusal>,
     ) -> Result<(), Refusal> {
         let Written { noun, name, .. } = self.written;
@@ -256,6 +261,23 @@ impl Comparer<'_> {
         }
         Ok(())
     }
+}
+
+/// The settings in which two destinations differ. An interest setting that is not set has `null`, because `false` means off (INT-19).
+pub(super) fn changed_own<S: Inherits>(state: &State, from: &S, to: &S) -> Vec<Change> {
+    let mut changes = changed(from, to);
+    if S::NOUN != Noun::Channel || state.level < POLICY_LEVEL {
+        return changes;
+    }
+    for setting in Switch::BOTH.map(Switch::setting) {
+        let [from, to] = [from, to].map(|settings| {
+            let is_own = settings.inheritance().is_some_and(|it| it.own.contains(setting));
+            show(settings).remove(setting).filter(|value| is_own || *value == true).unwrap_or_default()
+        });
+        changes.retain(|it| it.setting != setting);
+        changes.extend((from != to).then(|| Change { setting: setting.to_owned(), from, to }));
+    }
+    changes
 }
 
 /// The settings that have the same value on both sides, but from a policy on one side only: its next change would reach only that

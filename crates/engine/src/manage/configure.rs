@@ -230,7 +230,9 @@ fn configure_store(
     };
     let changes = match before.zip(key.map(|key| broker.storage.state.stores[key].definition())) {
         Some((StoreDefinition::Queue(old), StoreDefinition::Queue(new))) => changed(&old, &new),
-        Some((StoreDefinition::Channel(old), StoreDefinition::Channel(new))) => changed(&old, &new),
+        Some((StoreDefinition::Channel(old), StoreDefinition::Channel(new))) => {
+            compare::changed_own(&broker.storage.state, &old, &new)
+        }
         _ => Vec::new(),
     };
     Ok((key.is_none(), changes))
