@@ -103,7 +103,7 @@ def publish(name: str, site: Site, ledger: Ledger, is_over: threading.Event) -> 
 class Network(contextlib.ExitStack):
     """The sites, with a line from each link to each member of its hub."""
 
-    def __init__(self, make_broker: Callable[..., Broker], directory: pathlib.Path) -> None:
+    def __init__(self, make_broker: Callable[..., Broker], directory: pathlib.Path, links: list[str]) -> None:
         super().__init__()
         self.ledger = Ledger()
         self.directory = directory
@@ -118,7 +118,7 @@ class Network(contextlib.ExitStack):
         self.lines = {
             link: [self.enter_context(contextlib.closing(Line(it.amqp_port))) for it in self.sites[link[1]]] for link in LINKS
         }
-        for link in LINKS:
+        for link in links:
             self.define(link, cost=1)
 
     def leader(self, name: str) -> Broker:
@@ -199,11 +199,24 @@ class Network(contextlib.ExitStack):
         for line in self.lines[link]:
             line.cut()
 
+    def faults(self, subscribers: list[str]) -> dict[str, object]:
+        """The losses, late publications, duplicates and dead letters, once the network is idle."""
+        ledger = self.ledger
+        self.await_idle()
+        # The result shows all faults together.
+        with contextlib.suppress(AssertionError):
+            eventually(lambda: any(map(ledger.lost, subscribers)), False, PATIENCE_S)
+        found = {f"{kind.__name__} at {name}": kind(name) for kind in (ledger.lost, ledger.late) for name in subscribers}
+        # A killed broker may redeliver what was not yet acknowledged, so only Y must have no duplicates.
+        found |= {f"duplicates at {name}": ledger.duplicates(name) for name in ("jms-Y", "mqtt-Y")}
+        found |= {f"dead letters at {name}": self.leader(name).depth("DLQ", "queues") for name in self.sites}
+        return {kind: what for kind, what in found.items() if what}
+
 
 @pytest.mark.parametrize("seed", [1, 2])
 def test_durable_subscribers_get_each_publishers_order_through_kills_and_route_changes(make_broker, tmp_path, seed):
     choices = random.Random(seed)
-    with Network(make_broker, tmp_path) as network:
+    with Network(make_broker, tmp_path, LINKS) as network:
         ledger, subscribers = network.ledger, ["jms-H", "jms-Y", "mqtt-X", "mqtt-Y"]
         network.subscribe_jms("HY")
         network.subscribe_mqtt("X")
@@ -217,13 +230,33 @@ def test_durable_subscribers_get_each_publishers_order_through_kills_and_route_c
             for fault, target in faults:
                 ledger.await_publications()
                 fault(target)
+        assert not network.faults(subscribers), f"seed {seed}, {len(ledger.confirmed)} publications"
+    proves("HI-8")
+
+
+def test_a_leaf_keeps_its_order_at_a_new_hub_and_with_a_join_to_another_leaf(make_broker, tmp_path):
+    with Network(make_broker, tmp_path, [link for link in LINKS if link != "XH"]) as network:
+        for leaf in "XY":
+            network.leader(leaf).api.must("PUT", "channels", "prices/oil", body={})
+        network.leader("X").api.must("POST", "joins", body={"source": "prices/oil", "destination": "prices/oil@Y"})
+        network.subscribe_jms("HY")
+        network.subscribe_mqtt("Y")
         network.await_idle()
-        # The assertion below shows all faults together.
-        with contextlib.suppress(AssertionError):
-            eventually(lambda: any(map(ledger.lost, subscribers)), False, PATIENCE_S)
-        found = {f"{kind.__name__} at {name}": kind(name) for kind in (ledger.lost, ledger.late) for name in subscribers}
-        # A killed broker may redeliver what was not yet acknowledged, so only Y must have no duplicates.
-        found |= {f"duplicates at {name}": ledger.duplicates(name) for name in ("jms-Y", "mqtt-Y")}
-        found |= {f"dead letters at {name}": network.leader(name).depth("DLQ", "queues") for name in network.sites}
-        assert not {kind: what for kind, what in found.items() if what}, f"seed {seed}, {len(ledger.confirmed)} publications"
+        for member, line in zip(network.sites["H"], network.lines["XH"], strict=True):
+            line.width = 8_000
+            if member is network.leader("H"):
+                line.down()
+        with network.publishing():
+            network.ledger.await_publications()
+            for line in network.lines["XG"]:
+                line.down()
+            for _ in range(4):
+                network.ledger.await_publications()
+            network.define("XH", cost=1)
+            network.ledger.await_publications()
+            network.kill("X")
+            network.ledger.await_publications()
+            network.leader("X").api.must("DELETE", "links", "G")
+            network.ledger.await_publications()
+        assert not network.faults(["jms-H", "jms-Y", "mqtt-Y"])
     proves("HI-8")

@@ -2,9 +2,10 @@
 
 use super::meaning::{linked, play};
 use super::network::Network;
-use super::rerouting::texts;
+use super::rerouting::{stop, texts};
 use super::topic_filters::excluding;
 use super::virtual_topics::configure;
+use crate::admin::{Disposal, NetworkRequest, Request, Retirement};
 use postroad_model::definition::LinkSettings;
 use postroad_model::settings::InterestRule;
 use postroad_testkit::proves;
@@ -175,8 +176,7 @@ fn a_leafs_joined_event_waits_for_the_publications_that_its_hub_still_keeps() {
     let mut net = leaf_and_distant_brokers();
     net.link(1, "d", 3, excluding("t/#"));
     play(&mut net, &format!("a: join t/a->t/a@d\nd: {WILDCARD}\npass 9"));
-    net.down = Some(2);
-    net.cut_at(&[2]);
+    stop(&mut net, 2);
     play(&mut net, "pass 9\na: publish topic://t/b 0; publish t/a 1\npass 9\nd: stored t/a = 1; got W =");
     net.down = None;
     play(&mut net, "pass 20\nd: got W = 0 1");
@@ -190,5 +190,21 @@ fn a_leafs_joined_event_whose_publication_never_comes_is_published_beyond_its_hu
         play(&mut net, &format!("a: join {join}; pause {join}; publish t/a 0 1 2"));
         play(&mut net, &format!("{name}: {WILDCARD}\npass 9\na: resume {join}\npass 2"));
         assert_in_order(&net, at, "W", 3, name);
+    }
+}
+
+#[test]
+fn only_durable_subscribers_wait_for_a_distant_leaf_and_only_until_it_is_retired() {
+    for (subscription, before, after) in [("", "0", ""), ("durable=V", "", "0")] {
+        let mut net = leaf_and_distant_brokers();
+        play(&mut net, "a: join t/a->t/a@d; pause t/a->t/a@d; publish t/a 0");
+        play(&mut net, &format!("bd: consume V topic://t/# credit=9 {subscription}\npass 9"));
+        stop(&mut net, 2);
+        play(&mut net, "a: resume t/a->t/a@d\npass 3");
+        stop(&mut net, 0);
+        play(&mut net, &format!("pass 30\nd: got V = {before}"));
+        let order = Retirement { name: "a".into(), disposal: Some(Disposal::DeadLetters), only_here: false };
+        net.brokers[1].ask(Request::Network(NetworkRequest::Retire(Box::new(order)))).unwrap();
+        play(&mut net, &format!("pass 9\nd: got V = {after}"));
     }
 }

@@ -3,6 +3,7 @@
 use super::meaning::play;
 use super::network::Network;
 use super::rerouting::stop;
+use super::rights::secure;
 use super::topic_filters::excluding;
 use super::virtual_topics::configure;
 use crate::admin::Request;
@@ -65,9 +66,48 @@ fn a_hub_for_other_topics_does_not_hide_the_backlog() {
     net.link(4, "b", 1, excluding("t/x"));
     play(&mut net, "pass 9");
     stop(&mut net, 0);
-    play(&mut net, "e: publish topic://t/x 1 2\npass 3");
+    play(&mut net, "e: publish topic://t/y 0; publish topic://t/x 1 2\npass 3");
     net.link(4, "c", 2, LinkSettings::default());
-    play(&mut net, "pass 1\ne: publish topic://t/x 3\npass 9\nd: got S = 1 2 3");
+    play(&mut net, "pass 1\ne: publish topic://t/x 3\npass 9\nd: got S = 0..3");
+}
+
+#[test]
+fn a_leaf_with_users_hands_over_what_it_publishes_after_its_link_is_deleted() {
+    let mut net = network(true);
+    secure(&mut net.brokers[4]);
+    stop(&mut net, 0);
+    play(&mut net, "e: publish topic://t/x 1..20\npass 3");
+    delete_first_link(&mut net);
+    play(&mut net, "e: publish topic://t/x 21..30\npass 3");
+    net.link(4, "b", 1, LinkSettings::default());
+    play(&mut net, "pass 1\ne: publish topic://t/y 31\npass 20\nd: got S = 1..31");
+    assert_eq!(net.brokers[4].engine.state().joins.len(), 1);
+}
+
+#[test]
+fn two_new_hubs_both_get_the_backlog_that_neither_has_confirmed() {
+    let mut net = network(true);
+    stop(&mut net, 0);
+    play(&mut net, "e: publish topic://t/x 1..20\npass 3");
+    net.stalled = Some(4);
+    net.link(4, "b", 1, LinkSettings::default());
+    play(&mut net, "pass 3");
+    net.link(4, "c", 2, LinkSettings::default());
+    play(&mut net, "pass 3");
+    stop(&mut net, 1);
+    net.also_down = Some(0);
+    net.stalled = None;
+    net.cut();
+    play(&mut net, "e: publish topic://t/x 21\npass 20\nd: got S = 1..21");
+}
+
+#[test]
+fn a_full_disk_delays_the_copying() {
+    let mut net = network(true);
+    stop(&mut net, 0);
+    play(&mut net, "e: publish topic://t/x 1..20; disk full\npass 3");
+    net.link(4, "b", 1, LinkSettings::default());
+    play(&mut net, "pass 9\nd: got S =\ne: disk free; publish topic://t/x 21\npass 9\nd: got S = 1..21");
 }
 
 #[test]

@@ -195,6 +195,7 @@ impl State {
     }
 
     /// Whether a join of publications must wait: nobody knows its neighbour's user, who may be denied some topics.
+    /// A leaf's join to a hub that is left behind goes on, because another hub gets its queue once it has caught up.
     pub(in crate::federation) fn awaits_login(&self, join: &Join) -> bool {
         let has_come =
             |link: &Link| self.knows_login(link) && link.neighbour_name() == join.interested.as_deref();
@@ -202,6 +203,8 @@ impl State {
             && self.knows_users()
             && join.keeps_for.is_none()
             && !self.federation.peers.links.values().any(has_come)
+            && !(self.federation.is_leaf()
+                && join.interested.as_deref().is_some_and(|hub| self.federation.is_left_behind(hub)))
     }
 
     /// A command that comes over a link has the rights of the link's user, whoever the neighbour says has sent it. For a neighbour that

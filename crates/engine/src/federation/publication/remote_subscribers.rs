@@ -487,9 +487,9 @@ pub(crate) fn make_topic_join(storage: &mut Storage, to: &str, destination: Stri
     if storage.state.join_index.by_name.contains_key(&name) {
         return;
     }
-    order::new_hub::note_join(storage, to);
     let source = storage.topic_log();
-    let cursor = storage.state.store(source).map_or(0, Store::last_id);
+    let last = storage.state.store(source).map_or(0, Store::last_id);
+    let cursor = order::new_hub::begin(storage, to).map_or(last, |cursor| cursor.min(last));
     let settings = JoinSettings {
         source: TOPICS.to_owned(),
         destination,

@@ -94,11 +94,12 @@ fn for_join(state: &State, join: &Join, channel: &Store, before: Option<&Extra>)
 fn entry_of(state: &mut State, store: StoreKey, event: &StoredEvent, barrier: Barrier) -> Option<BrokerId> {
     let neighbour = came_from(event.extra.as_deref()).filter(|it| Digest::of_broker(*it) == barrier.entry);
     holds::entry_in_hold(state, barrier.entry).or(neighbour).or_else(|| {
-        // One leaf has no roster of another.
-        let entry = holds::known_entry(state, barrier.entry).or_else(|| {
-            let path = &event.extra.as_ref()?.transit.as_ref()?.path;
-            path.iter().copied().find(|it| Digest::of_broker(*it) == barrier.entry)
-        })?;
+        let Some(entry) = holds::known_entry(state, barrier.entry) else {
+            // One leaf has no roster of another, and can't tell whether it is reachable.
+            let mut path = event.extra.as_ref()?.transit.as_ref()?.path.iter().copied();
+            let entry = path.find(|it| Digest::of_broker(*it) == barrier.entry)?;
+            return has_durable(state, store, event).then_some(entry);
+        };
         (next_towards(state, entry, &[], None).is_some() || has_durable(state, store, event)).then_some(entry)
     })
 }

@@ -47,7 +47,8 @@ pub(super) fn request(storage: &mut Storage, entry: BrokerId, sequence: u64) {
     pass_request(storage, Floor { entry, sequence, path: Vec::new(), hub: None });
 }
 
-/// Sends a request on. Beside an older broker or a one-way link, no reply can come, so the order is not kept.
+/// Sends a request on. Beside an older broker or a one-way link, or from a broker that is gone, no reply can come, so the order is
+/// not kept.
 fn pass_request(storage: &mut Storage, mut request: Floor) {
     let state = &mut storage.state;
     let next = next_towards(state, request.entry, &request.path, None);
@@ -64,7 +65,8 @@ fn pass_request(storage: &mut Storage, mut request: Floor) {
                 link.conn.is_some()
                     && link.neighbour_name().is_some_and(|name| !federation.peers.send_to(name))
             };
-            network.is_joined(request.entry) && federation.peers.links.values().any(only_receives)
+            (network.is_joined(request.entry) && federation.peers.links.values().any(only_receives))
+                || federation.is_gone(request.entry)
         }
     };
     if is_unanswerable {

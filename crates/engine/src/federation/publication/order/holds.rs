@@ -280,9 +280,10 @@ pub(super) fn raise_floor(storage: &mut Storage, entry: BrokerId, floor: u64) {
 pub(super) fn await_hub(storage: &mut Storage, leaf: BrokerId, floor: u64, barrier: HubBarrier) {
     let hold = holds(&mut storage.state).get_mut(&Digest::of_broker(leaf));
     let Some(hold) = hold.filter(|it| floor > it.floor) else { return };
-    hold.behind_hub.take_if(|it| it.barrier.broker != barrier.broker);
-    let awaited = hold.behind_hub.get_or_insert(LeafFloor { floor, barrier, has_arrived: false }).barrier;
-    floor::request(storage, awaited.broker, awaited.sequence);
+    if hold.behind_hub.is_none_or(|it| it.barrier.broker != barrier.broker) {
+        hold.behind_hub = Some(LeafFloor { floor, barrier, has_arrived: false });
+        floor::request(storage, barrier.broker, barrier.sequence);
+    }
 }
 
 /// Raises the floor of a leaf's hold, if the publications below its hub's barrier have been delivered.
@@ -329,7 +330,11 @@ pub(crate) fn review(broker: &mut Broker, is_tick: bool) -> bool {
         let (entry, last) = (hold.entry, hold.last());
         let must_ask = left > 0 && last > hold.floor && hold.asked.is_none();
         hold.asked = if must_ask { Some(last) } else { hold.asked };
+        let hub = hold.behind_hub.filter(|it| is_tick && !it.has_arrived).map(|it| it.barrier);
         holds(&mut broker.storage.state).insert(digest, hold);
+        if let Some(hub) = hub {
+            floor::request(&mut broker.storage, hub.broker, hub.sequence);
+        }
         if must_ask {
             floor::request(&mut broker.storage, entry, last);
         }

@@ -11,9 +11,18 @@ use postroad_model::id::{BrokerId, EventId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// At a leaf, for each hub: a sequence number that it has asked for, and the next id of the hub's queue at that time.
+/// At a leaf: the progress of the queue for each hub, while that is not empty.
 #[derive(Debug, Default)]
-pub(super) struct LeafMarks(BTreeMap<BrokerId, (u64, EventId)>);
+pub(super) struct LeafMarks(BTreeMap<BrokerId, Mark>);
+
+#[derive(Clone, Copy, Debug)]
+struct Mark {
+    /// The hub has all publications below this sequence number.
+    floor: u64,
+    /// The floor once the queue has no id below `end`.
+    next_floor: u64,
+    end: EventId,
+}
 
 /// A sequence number of a hub that is above those of all publications below its leaf's floor.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
@@ -25,30 +34,33 @@ pub(super) struct HubBarrier {
 impl HubBarrier {
     /// This broker's barrier for a reply from `entry`, if that is one of its leaves.
     pub(super) fn for_leaf(state: &State, entry: BrokerId) -> Option<Self> {
-        let peers = &state.federation.peers;
-        let is_own_leaf = peers.rosters.leaves.contains(&entry) && peers.conn_to(entry).is_some();
+        let mut links = state.federation.peers.links.values();
+        let is_own_leaf = links.any(|link| link.peer() == Some(entry) && link.leads_to_leaf());
         let log = state.store(state.fanout.log?)?;
         is_own_leaf.then_some(Self { broker: BrokerId(state.broker_id), sequence: log.next_id })
     }
 }
 
-/// The publications below a sequence number have arrived once the hub has emptied its queue up to the place that was last when
-/// it asked.
+/// The sequence number below which a hub has all publications; `sequence` if none waits for it.
 pub(super) fn floor_for(state: &mut State, hub: BrokerId, sequence: u64) -> u64 {
     let name = state.federation.peers.rosters.name_of(hub);
     let Some(join) = custody::topic_join(state, &name) else { return sequence };
     if new_hub::lacks_backlog(state, join.key) {
         return 0;
     }
-    let Some(queue) = joins::join_queue(state, join.key).and_then(|key| state.store(key)) else {
-        return sequence;
-    };
-    let uncopied = state.stores[join.source].log.first_from(state.join_position(join.key));
-    let now = (uncopied.map_or(sequence, |it| it.event().id.min(sequence)), queue.next_id);
-    let first = queue.log.first().map(|it| it.event().id);
+    let log = &state.stores[join.source];
+    let uncopied = log.log.first_from(state.join_position(join.key)).map(|it| it.event().id);
+    let next_floor = uncopied.unwrap_or(log.next_id);
+    let queue = joins::join_queue(state, join.key).and_then(|key| state.store(key));
+    let waiting = queue.and_then(|queue| Some(queue.log.first()?.event().id..queue.next_id));
     let marks = &mut state.federation.publications.order.leaf_marks.0;
-    let mark = marks.remove(&hub).filter(|_| first.is_some()).unwrap_or(now);
-    let has_passed = first.is_none_or(|first| first >= mark.1);
-    marks.insert(hub, if has_passed { now } else { mark });
-    if has_passed { mark.0 } else { 0 }
+    let Some(waiting) = waiting else {
+        marks.remove(&hub);
+        return uncopied.unwrap_or(sequence);
+    };
+    let mark = marks.entry(hub).or_insert(Mark { floor: 0, next_floor, end: waiting.end });
+    if waiting.start >= mark.end {
+        *mark = Mark { floor: mark.next_floor, next_floor, end: waiting.end };
+    }
+    mark.floor
 }
