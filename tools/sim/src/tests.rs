@@ -446,6 +446,12 @@ fn joins_from_leaves_and_hubs_keep_their_barriers() {
     }
 }
 
+/// A leaf that got the event of another leaf through a second join could not tell whose barrier it had.
+#[test]
+fn a_chain_of_joins_from_leaf_to_leaf_keeps_the_order() {
+    passes(network::run_order, Plan { operations: 260, ..of_seed(13_100_002, PLAN) });
+}
+
 /// A relay answered in the place of a neighbour whose entries had just arrived, so the entry broker gave up its copies.
 #[test]
 fn a_relay_does_not_take_a_new_neighbour_for_an_old_release() {

@@ -172,6 +172,16 @@ fn a_leafs_join_beyond_its_hub_keeps_the_order() {
 }
 
 #[test]
+fn a_further_join_keeps_the_barrier_of_a_leaf_for_another_leaf() {
+    let mut net = leaf_and_distant_brokers();
+    let joins = "a: join t/a->t/a@c filter=\"k = 1\"\nc: join t/a->t/a@d";
+    net.link(1, "d", 3, LinkSettings::default());
+    play(&mut net, &format!("{joins}\nd: {WILDCARD}\npass 9"));
+    publish_through_outage(&mut net, "wait 0");
+    assert_in_order(&net, 3, "W", 90, "chain from leaf to leaf");
+}
+
+#[test]
 fn a_leafs_joined_event_waits_for_the_publications_that_its_hub_still_keeps() {
     let mut net = leaf_and_distant_brokers();
     net.link(1, "d", 3, excluding("t/#"));

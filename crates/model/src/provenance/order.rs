@@ -25,6 +25,9 @@ const FOR_CHANNEL: Tag = *b"\xf9chn";
 const BARRIER: Tag = *b"\xf9bar";
 /// The same for a leaf's join to its hub.
 const LEAF_BARRIER: Tag = *b"\xf9bal";
+/// The same for a leaf's join beyond its hubs, with the first 4 bytes of its id in place of the digest. An entry with the rest follows.
+const FAR_BARRIER: Tag = *b"\xf9baf";
+const REST_OF_ID: Tag = *b"\xf9bai";
 /// The entries of a stamp that count towards [`super::MAX_STORES`]. A longer one gets the protection of subscription markers.
 const SHORT: usize = 3;
 
@@ -82,8 +85,19 @@ pub struct Barrier {
     pub entry: Digest,
     /// The first number that need not arrive before the copy.
     pub sequence: u64,
-    /// That broker is a leaf, and the join leads to one of its hubs, where the barrier ends.
-    pub is_of_leaf: bool,
+    /// The role of that broker.
+    pub kind: BarrierKind,
+}
+
+/// Who has set a [`Barrier`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum BarrierKind {
+    /// An entry broker.
+    EntryBroker,
+    /// A leaf whose join leads to one of its hubs, where the barrier ends.
+    LeafToHub,
+    /// A leaf whose join leads further. Other leaves need its id, because they can't look up its digest.
+    LeafBeyondHub(BrokerId),
 }
 
 fn encode(tag: Tag, digest: Digest, number: u64) -> Entry {
@@ -104,7 +118,7 @@ pub(super) fn is_tagged(entry: &Entry) -> bool {
 
 #[inline]
 fn is_barrier(entry: &Entry) -> bool {
-    entry.starts_with(&BARRIER) || entry.starts_with(&LEAF_BARRIER)
+    entry[0] == BARRIER[0] && matches!(decode(entry).0, BARRIER | LEAF_BARRIER | FAR_BARRIER | REST_OF_ID)
 }
 
 #[inline]
@@ -183,17 +197,36 @@ impl Provenance {
     #[must_use]
     #[inline]
     pub fn barrier(&self) -> Option<Barrier> {
-        let (tag, entry, sequence) = decode(self.0.iter().find(|entry| is_barrier(entry))?);
-        Some(Barrier { entry, sequence, is_of_leaf: tag == LEAF_BARRIER })
+        let at = self.0.iter().position(is_barrier)?;
+        let (tag, digest, sequence) = decode(&self.0[at]);
+        let (entry, kind) = match tag {
+            BARRIER => (digest, BarrierKind::EntryBroker),
+            LEAF_BARRIER => (digest, BarrierKind::LeafToHub),
+            FAR_BARRIER => {
+                let mut id = *self.0.get(at + 1).filter(|rest| rest.starts_with(&REST_OF_ID))?;
+                id[..4].copy_from_slice(&digest.0);
+                (Digest::of_broker(BrokerId(id)), BarrierKind::LeafBeyondHub(BrokerId(id)))
+            }
+            _ => return None,
+        };
+        Some(Barrier { entry, sequence, kind })
     }
 
     /// Replaces or removes the barrier. It stands before the last store, which must stay last.
     #[inline]
     pub fn set_barrier(&mut self, barrier: Option<Barrier>) {
         self.0.retain(|entry| !is_barrier(entry));
-        if let Some(Barrier { entry, sequence, is_of_leaf }) = barrier {
-            let tag = if is_of_leaf { LEAF_BARRIER } else { BARRIER };
-            self.0.insert(self.0.len().saturating_sub(1), encode(tag, entry, sequence));
+        let Some(Barrier { entry, sequence, kind }) = barrier else { return };
+        let at = self.0.len().saturating_sub(1);
+        match kind {
+            BarrierKind::EntryBroker => self.0.insert(at, encode(BARRIER, entry, sequence)),
+            BarrierKind::LeafToHub => self.0.insert(at, encode(LEAF_BARRIER, entry, sequence)),
+            BarrierKind::LeafBeyondHub(BrokerId(mut id)) => {
+                let start = Digest(std::array::from_fn(|at| id[at]));
+                id[..4].copy_from_slice(&REST_OF_ID);
+                self.0.insert(at, id);
+                self.0.insert(at, encode(FAR_BARRIER, start, sequence));
+            }
         }
     }
 

@@ -175,13 +175,15 @@ fn consecutive_publications_have_equal_order_stamps() {
 
 #[test]
 fn a_barrier_and_a_stamp_are_set_and_removed_independently() {
-    use super::{Barrier, Digest, OrderStamp, Previous};
-    let barrier = Barrier { entry: Digest::of_broker(BROKER), sequence: 9, is_of_leaf: false };
+    use super::{Barrier, BarrierKind, Digest, OrderStamp, Previous};
+    let barrier = Barrier { entry: Digest::of_broker(BROKER), sequence: 9, kind: BarrierKind::EntryBroker };
     let (origin, stamp) =
         (Origin { store: STORE, event: 20 }, OrderStamp { entry: barrier.entry, sequence: 3 });
-    let of_leaf = Barrier { is_of_leaf: true, ..barrier };
-    let mut provenance = joined(|it| it.set_barrier(Some(of_leaf)));
-    assert_eq!(provenance.barrier(), Some(of_leaf));
+    let mut provenance = joined(|_| ());
+    for kind in [BarrierKind::LeafToHub, BarrierKind::LeafBeyondHub(BROKER)] {
+        provenance.set_barrier(Some(Barrier { kind, ..barrier }));
+        assert_eq!(provenance.barrier(), Some(Barrier { kind, ..barrier }));
+    }
     provenance.set_barrier(Some(barrier));
     assert_eq!(hex(&provenance), [format!("f9626172{}0000000000000009", barrier.entry), "11".into()]);
     assert_eq!(provenance.order_stamp(origin), None);

@@ -18,7 +18,7 @@ use crate::store::Store;
 use crate::topic::settings;
 use postroad_model::address::{Address, Kind};
 use postroad_model::id::{BrokerId, JoinKey, StoreKey};
-use postroad_model::provenance::{Barrier, Digest};
+use postroad_model::provenance::{Barrier, BarrierKind, Digest};
 use postroad_model::refusal::Refusal;
 use postroad_model::transit::Destination;
 use postroad_record::{Extra, StoredEvent};
@@ -42,7 +42,7 @@ pub(crate) fn mark_copy(state: &State, join: JoinKey, event: &StoredEvent, copy:
 
 /// The barrier that an event has come with. That of a leaf's join to its hub ends there, because the hub is the entry broker.
 fn inherited(extra: &Extra) -> Option<Barrier> {
-    extra.provenance.barrier().filter(|it| !it.is_of_leaf)
+    extra.provenance.barrier().filter(|it| it.kind != BarrierKind::LeafToHub)
 }
 
 /// The destination of a join to the channel of the same name at another broker.
@@ -67,7 +67,7 @@ fn for_join(state: &State, join: &Join, channel: &Store, before: Option<&Extra>)
         let of_stamp = stamp_in(extra).map(|it| Barrier {
             entry: it.entry,
             sequence: it.sequence.saturating_add(1),
-            is_of_leaf: false,
+            kind: BarrierKind::EntryBroker,
         });
         if let Some(barrier) = inherited(extra).or(of_stamp) {
             return Some(barrier);
@@ -83,11 +83,12 @@ fn for_join(state: &State, join: &Join, channel: &Store, before: Option<&Extra>)
     let is_published = !before.is_some_and(|extra| extra.is_local)
         && !Switch::Send.is_off(state, channel)
         && settings::goes_abroad(state, topic);
-    is_published.then(|| Barrier {
-        entry: own_digest(state),
-        sequence: log.next_id,
-        is_of_leaf: hub.is_some(),
-    })
+    let kind = match hub {
+        Some(_) => BarrierKind::LeafToHub,
+        None if is_leaf => BarrierKind::LeafBeyondHub(BrokerId(state.broker_id)),
+        None => BarrierKind::EntryBroker,
+    };
+    is_published.then(|| Barrier { entry: own_digest(state), sequence: log.next_id, kind })
 }
 
 /// The broker that has set a barrier. Only durable subscribers wait for one that is unreachable.
@@ -96,9 +97,8 @@ fn entry_of(state: &mut State, store: StoreKey, event: &StoredEvent, barrier: Ba
     holds::entry_in_hold(state, barrier.entry).or(neighbour).or_else(|| {
         let Some(entry) = holds::known_entry(state, barrier.entry) else {
             // One leaf has no roster of another, and can't tell whether it is reachable.
-            let mut path = event.extra.as_ref()?.transit.as_ref()?.path.iter().copied();
-            let entry = path.find(|it| Digest::of_broker(*it) == barrier.entry)?;
-            return has_durable(state, store, event).then_some(entry);
+            let BarrierKind::LeafBeyondHub(leaf) = barrier.kind else { return None };
+            return has_durable(state, store, event).then_some(leaf);
         };
         (next_towards(state, entry, &[], None).is_some() || has_durable(state, store, event)).then_some(entry)
     })
@@ -117,7 +117,7 @@ fn has_durable(state: &State, store: StoreKey, event: &StoredEvent) -> bool {
 pub(super) fn needs_floor(state: &State, store: StoreKey, event: &StoredEvent) -> bool {
     let (channel, publications) = (&state.stores[store], &state.federation.publications);
     let mut joins = channel.joins_out.iter().filter_map(|key| state.joins.get(key));
-    barrier_of(event).is_some_and(|it| it.is_of_leaf)
+    barrier_of(event).is_some_and(|it| it.kind == BarrierKind::LeafToHub)
         && !channel.is_hidden
         && joins.any(|it| namesake_of(state, it).is_some())
         && publications.order.stamps.is_kept(&publications.local.outward(&channel.name))
