@@ -256,7 +256,7 @@ def test_a_leaf_keeps_its_order_at_a_new_hub_and_with_a_join_to_another_leaf(mak
             network.ledger.await_publications()
             network.kill("X")
             network.ledger.await_publications()
-            network.leader("X").api.must("POST", "links", "G", "resolve", body={"action": "backout"})
+            network.leader("X").api.must("POST", "links", "G", "resolve", query="?delivered=false")
             network.leader("X").api.must("DELETE", "links", "G")
             network.ledger.await_publications()
         assert not network.faults(["jms-H", "jms-Y", "mqtt-Y"])
