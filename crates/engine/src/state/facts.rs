@@ -167,15 +167,15 @@ impl Facts {
             disowned,
             resends,
             instances,
-            refused_peers,
-            replaced,
+            refused_peers: _,
+            replaced: _,
             is_rebuilt: _,
             is_suspended: _,
-            backfilled,
-            hub_filters,
-            closed_channels,
-            routing_peers,
-            new_hubs,
+            backfilled: _,
+            hub_filters: _,
+            closed_channels: _,
+            routing_peers: _,
+            new_hubs: _,
             delegation: _,
             resolved_homes,
             delays: _,
@@ -199,27 +199,7 @@ impl Facts {
         for (name, instances) in instances {
             visit(Fact::Instances { name: name.clone(), instances: instances.clone() });
         }
-        for (link, peer) in refused_peers {
-            visit(Fact::RefusedPeer { link: link.clone(), peer: Some(peer.clone()) });
-        }
-        for &broker in replaced {
-            visit(Fact::Replaced { broker, holds: true });
-        }
-        for &broker in backfilled {
-            visit(Fact::Backfilled { broker, holds: true });
-        }
-        for (hub, filter) in hub_filters {
-            visit(Fact::HubFilter { hub: *hub, filter: filter.clone(), holds: true });
-        }
-        for (broker, name) in closed_channels {
-            visit(Fact::ClosedChannel { broker: *broker, name: name.clone(), holds: true });
-        }
-        for (channel, peer) in routing_peers {
-            visit(Fact::RoutedByPeer { channel: channel.clone(), peer: *peer, holds: true });
-        }
-        for name in new_hubs {
-            visit(Fact::NewHub { name: name.clone(), holds: true });
-        }
+        self.visit_peers(visit);
         for subscription in resolved_homes {
             visit(Fact::HomeResolved { subscription: subscription.clone(), holds: true });
         }
@@ -233,6 +213,31 @@ impl Facts {
             visit(Fact::Missed { object: *object, filter: filter.clone(), range: Some(range.clone()) });
         }
         unknown.values().cloned().map(Fact::Unknown).for_each(visit);
+    }
+
+    /// The facts about linked brokers.
+    fn visit_peers(&self, visit: &mut dyn FnMut(Fact)) {
+        for (link, peer) in &self.refused_peers {
+            visit(Fact::RefusedPeer { link: link.clone(), peer: Some(peer.clone()) });
+        }
+        for &broker in &self.replaced {
+            visit(Fact::Replaced { broker, holds: true });
+        }
+        for &broker in &self.backfilled {
+            visit(Fact::Backfilled { broker, holds: true });
+        }
+        for (hub, filter) in &self.hub_filters {
+            visit(Fact::HubFilter { hub: *hub, filter: filter.clone(), holds: true });
+        }
+        for (broker, name) in &self.closed_channels {
+            visit(Fact::ClosedChannel { broker: *broker, name: name.clone(), holds: true });
+        }
+        for (channel, peer) in &self.routing_peers {
+            visit(Fact::RoutedByPeer { channel: channel.clone(), peer: *peer, holds: true });
+        }
+        for name in &self.new_hubs {
+            visit(Fact::NewHub { name: name.clone(), holds: true });
+        }
     }
 
     /// Logs the facts that have no effect in this release.

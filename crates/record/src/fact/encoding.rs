@@ -151,13 +151,7 @@ impl From<Fact> for RawFact {
             Fact::Configured { noun, name, settings } => {
                 Self::new(noun.as_str(), name, settings.map(|it| it.0))
             }
-            Fact::Compatibility(stored) => {
-                let version = stored.map(|stored| match stored {
-                    StoredCompatibility::Known(value) => value.to_string(),
-                    StoredCompatibility::Later(version) => version,
-                });
-                Self::new("~setting", "compatibility", version)
-            }
+            Fact::Compatibility(stored) => Self::new("~setting", "compatibility", stored.map(version)),
             Fact::ClockSteps(steps) => Self::new("~setting", "clock-steps", steps.map(|it| it.to_string())),
             Fact::FileUsers(users) => Self::new("~setting", "file-users", Some(users.join("\0"))),
             Fact::Disowned { subscription, generation } => {
@@ -217,6 +211,13 @@ impl From<Fact> for RawFact {
             }
             Fact::Unknown(raw) => raw,
         }
+    }
+}
+
+fn version(stored: StoredCompatibility) -> String {
+    match stored {
+        StoredCompatibility::Known(value) => value.to_string(),
+        StoredCompatibility::Later(version) => version,
     }
 }
 
