@@ -218,6 +218,12 @@ fn the_salvaged_joins_to_peers_read_the_log_of_topics() {
     passes(network::run_operators, of_seed(453, Plan { operations: 100, transactions: true, ..PLAN }));
 }
 
+/// The same at a rebuilt broker, where only the publications that it keeps for returning subscribers are left.
+#[test]
+fn a_salvage_without_the_log_of_topics_does_not_take_kept_publications_again() {
+    passes(network::run_operators, of_seed(99, Plan { operations: 100, transactions: true, ..PLAN }));
+}
+
 /// The leaf is replaced, and its hub forwards the publications that waited for it before its subscriber is back.
 #[test]
 fn a_replaced_leaf_gets_the_publications_that_were_kept_for_its_predecessor() {

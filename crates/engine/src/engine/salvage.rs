@@ -269,17 +269,15 @@ impl Mending {
     /// Makes `$topics` if its record is lost. On a stand-in, a returning subscriber would replace its subscription and the backlog.
     fn need_topic_log(&mut self, store: StoreKey) {
         if self.engine.state().fanout.log.is_none() {
-            let (uid, definition) =
-                (self.engine.storage().work.new_uid(), StoreDefinition::Channel(topic_log_settings()));
-            let created = Record::StoreCreated {
-                store,
-                uid,
-                name: TOPICS.to_owned(),
-                definition,
-                made_by: MadeBy::Broker,
-            };
+            let created = self.new_topic_log(store);
             self.earlier.entry(store).or_insert(created);
         }
+    }
+
+    fn new_topic_log(&mut self, store: StoreKey) -> Record {
+        let uid = self.engine.storage().work.new_uid();
+        let definition = StoreDefinition::Channel(topic_log_settings());
+        Record::StoreCreated { store, uid, name: TOPICS.to_owned(), definition, made_by: MadeBy::Broker }
     }
 
     fn has_channel(&mut self, key: StoreKey) -> bool {
@@ -343,7 +341,6 @@ impl Mending {
     /// lost, and their entry brokers would then resend them.
     fn restore_origins(&mut self) {
         let state = &mut self.engine.storage().state;
-        let Some(log) = state.fanout.log else { return };
         let mut taken = BTreeMap::new();
         let stores = state.all_stores();
         for store in stores.filter(|it| it.backlog_of.is_some() || it.role() == Role::Kept { broker: None }) {
@@ -353,6 +350,13 @@ impl Mending {
                     .extend(publication.and_then(|extra| extra.origin).map(|it| (it, entry.event().arrived)));
             });
         }
+        if state.fanout.log.is_none() && !taken.is_empty() {
+            let store = state.stores.next_key();
+            let created = self.new_topic_log(store);
+            self.apply(created);
+        }
+        let state = &mut self.engine.storage().state;
+        let Some(log) = state.fanout.log else { return };
         let log = &mut state.stores[log];
         let window = log.dedupe();
         for (origin, arrived) in taken {
