@@ -82,14 +82,15 @@ class Line:
             for way in (("there", near, far), ("back", far, near)):
                 threading.Thread(target=self._delay if self.delay_s else self._forward, args=way, daemon=True).start()
 
-    def _delay(self, _direction, source, sink):
+    def _delay(self, direction, source, sink):
         """Each byte arrives `delay_s` later, and holds up none behind it."""
         under_way = queue.Queue()
 
         def read():
             with contextlib.suppress(OSError):
                 while data := source.recv(512 if self.width else 65536):
-                    under_way.put((time.monotonic() + self.delay_s, data))
+                    if direction not in self.held:
+                        under_way.put((time.monotonic() + self.delay_s, data))
                     if self.width:
                         time.sleep(len(data) / self.width)
             under_way.put(None)
