@@ -89,7 +89,7 @@ pub struct Barrier {
     pub kind: BarrierKind,
 }
 
-/// Who has set a [`Barrier`].
+/// The role of the broker that has set a [`Barrier`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BarrierKind {
     /// An entry broker.
