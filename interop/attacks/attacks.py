@@ -62,6 +62,11 @@ def selectors_on_many_queues(scene):
     scene.fill(None, [message(to=f"queue://q{number}", a="a" * 60_000) for number in range(2_000)])
 
 
+def selectors_on_many_stored_messages(scene):
+    scene.fill(None, [message(to=f"queue://q{number}", durable=True, a="a" * 60_000) for number in range(2_000)])
+    _selectors(scene, lambda number: f"queue://q{number}", 2_000)
+
+
 def selectors_of_browsers(scene):
     scene.fill("queue://q", [message(a="a" * 60_000)] * 10)
     _selectors(scene, lambda _: "queue://q", 2_000, browse=True)

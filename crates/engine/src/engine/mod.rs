@@ -124,11 +124,11 @@ impl Engine {
             self.run_costly_tasks(budget);
         }
         self.broker.review_delivery_memory();
-        self.storage().work.has_tasks() || self.state().runtime.key_memory.has_work()
+        self.broker.has_tasks() || self.state().runtime.key_memory.has_work()
     }
 
-    /// Runs tasks in their order. While costly work waits, those of clients may look at little: clients can have thousands of
-    /// tasks, and a task that comes behind them must not wait a turn for each.
+    /// Runs tasks in their order. While costly work waits, and for one round after it, those of clients may look at little:
+    /// clients can have thousands of tasks, and a task that comes behind them must not wait a turn for each.
     fn run_tasks(&mut self, budget: usize) {
         for _ in 0..budget {
             let Storage { state, work } = self.storage();
@@ -136,17 +136,23 @@ impl Engine {
                 return;
             }
             let Some(task) = work.tasks.pop_front() else { return };
+            let follows_costly = work.round > 0 || !work.costly.is_empty();
             work.round = work.round.saturating_sub(1);
-            let is_of_client = || match task {
+            let is_of_client = match task {
                 Task::FanOut(store) => state.fanout.log != Some(store),
                 _ => matches!(task, Task::Dispatch(_) | Task::Feed(_) | Task::Browse(_)),
             };
-            let is_quick = !work.costly.is_empty() && is_of_client();
-            self.do_piece(task, is_quick);
+            self.do_piece(task, follows_costly && is_of_client);
+            let Storage { state, work } = self.storage();
+            if is_of_client && !follows_costly && state.turn.have_looked_enough() {
+                work.round = work.tasks.len();
+            }
         }
     }
 
     /// Goes on with costly work, if each of the other tasks had its turn since the last time.
+    ///
+    /// Thousands of tasks may wait, so only the first keeps messages in memory. It keeps its place while they are read.
     fn run_costly_tasks(&mut self, budget: usize) {
         let Storage { state, work } = self.storage();
         if work.round > 0 && !work.tasks.is_empty() {
@@ -154,8 +160,14 @@ impl Engine {
         }
         state.turn.begin_turn();
         for _ in 0..budget {
-            let Some(task) = self.storage().work.costly.pop_front() else { break };
+            let Some(task) = self.broker.next_costly_task() else { break };
+            self.storage().work.costly.pop_front();
+            let reads = std::mem::take(&mut self.storage().work.costly_reads);
             self.do_piece(task, false);
+            if reads < self.broker.reads_for_one_turn(task) {
+                self.storage().work.put_first(task);
+                self.storage().work.costly_reads = reads + 1;
+            }
             if self.state().turn.is_turn_over() {
                 break;
             }
@@ -178,10 +190,7 @@ impl Engine {
             work.schedule(task);
         }
         state.turn.set_quick(false);
-        // Messages that were read for a task stay in memory until it could look at them.
-        if !(is_quick && is_costly) {
-            self.broker.had_its_turn(task);
-        }
+        self.broker.had_its_turn(task);
         watch::tell_of_stores(&mut self.broker);
         self.storage().work.commit();
         self.check_invariants_if_enabled();
@@ -227,7 +236,7 @@ impl Engine {
     /// The monotonic time at which `run` is to be called next, if nothing else happens before.
     #[must_use]
     pub fn next_deadline(&self) -> Option<u64> {
-        if self.broker.storage.work.has_tasks() {
+        if self.broker.has_tasks() {
             return Some(self.state().now.mono);
         }
         let wall =

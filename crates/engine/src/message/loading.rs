@@ -176,6 +176,21 @@ impl Broker {
         }
     }
 
+    /// Whether a task can run now.
+    pub(crate) fn has_tasks(&self) -> bool {
+        !self.storage.work.tasks.is_empty() || self.next_costly_task().is_some()
+    }
+
+    /// The first costly task, unless it waits for a message.
+    pub(crate) fn next_costly_task(&self) -> Option<Task> {
+        self.storage.work.costly.front().copied().filter(|task| !self.reads.loading.is_awaited_by(*task))
+    }
+
+    /// The most reads, one after the other, that a task needs before it makes progress; 0 if it waits for none.
+    pub(crate) fn reads_for_one_turn(&self, task: Task) -> usize {
+        if self.reads.loading.is_awaited_by(task) { 1 + self.pins_to_keep(task) } else { 0 }
+    }
+
     /// A piece of work had its turn: what was kept in memory for it may go.
     pub(crate) fn had_its_turn(&mut self, task: Task) {
         if self.reads.loading.pins.is_empty() {

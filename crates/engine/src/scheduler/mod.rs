@@ -184,6 +184,8 @@ pub(crate) struct Work {
     pub(crate) costly: VecDeque<Task>,
     /// Tasks that are left of that round.
     pub(crate) round: usize,
+    /// The reads for which the first costly task has kept its place.
+    pub(crate) costly_reads: usize,
     /// The tasks of both kinds.
     pub(crate) queued: BTreeSet<Task>,
     pub(crate) wall_timers: BTreeSet<(WallMs, Task)>,
@@ -217,6 +219,7 @@ impl Work {
             tasks: VecDeque::new(),
             costly: VecDeque::new(),
             round: 0,
+            costly_reads: 0,
             queued: BTreeSet::new(),
             wall_timers: BTreeSet::new(),
             mono_timers: BTreeSet::new(),
@@ -251,9 +254,13 @@ impl Work {
         self.costly.push_back(task);
     }
 
-    /// Whether a task waits.
-    pub(crate) fn has_tasks(&self) -> bool {
-        !self.queued.is_empty()
+    /// Makes a task the first of the costly ones, also if it is queued.
+    pub(crate) fn put_first(&mut self, task: Task) {
+        if !self.queued.insert(task) {
+            self.tasks.retain(|other| *other != task);
+            self.costly.retain(|other| *other != task);
+        }
+        self.costly.push_front(task);
     }
 
     /// Schedules a task for a monotonic time in milliseconds.

@@ -358,7 +358,7 @@ impl Broker {
                 let bytes = deliveries * crate::Delivery::OVERHEAD as u64;
                 self.engine.handle(self.now, Command::Written { conn, bytes });
             }
-            if self.engine.broker.storage.work.has_tasks() {
+            if self.engine.broker.has_tasks() {
                 // It has waited for the sync.
                 continue;
             }
@@ -370,7 +370,7 @@ impl Broker {
         }
     }
 
-    fn answer_loads(&mut self) {
+    pub(super) fn answer_loads(&mut self) {
         let wanted = std::mem::take(&mut self.loads);
         self.reads += wanted.len();
         let loaded = wanted.into_iter().map(|wanted| self.read(wanted)).collect();

@@ -1,10 +1,12 @@
 //! Work that one client causes does not stand before the work of another one. These tests count turns, not time.
 
 use super::broker::Broker;
-use super::script::{attempted, check, continue_with, drafts};
+use super::script::{attempted, check, continue_with, drafts, run_lines};
 use crate::command::{Command, ConnId, ConsumerSource, ConsumerSpec, LinkNo, ProducerTarget};
 use postroad_model::address::Address;
 use postroad_model::refusal::Code;
+use postroad_model::settings::BrokerSettings;
+use std::collections::BTreeMap;
 
 /// Tasks of one turn, as the server has it.
 const TASKS: usize = 64;
@@ -50,6 +52,19 @@ fn costly_selectors_on_many_queues_and_browsers_wait_for_a_plain_consumer() {
 }
 
 #[test]
+fn costly_tasks_that_finish_in_one_turn_wait_for_a_plain_consumer() {
+    let (mut broker, text) = (check(INNOCENT), "a".repeat(3_500));
+    for n in 0..CROWD {
+        let consume = format!("consume C{n} c{n} credit=0 selector=\"{}\"", costly(n));
+        run_lines(&mut broker, &format!("channel c{n}\n{consume}\npublish c{n} 1{{a={text},b={n}}}"));
+    }
+    let turns = turns_behind(&mut broker, (0..CROWD).map(|n| format!("C{n}")));
+    assert!(turns <= 5, "{turns} turns");
+    broker.run();
+    (0..CROWD).for_each(|n| run_lines(&mut broker, &format!("got C{n} = 1")));
+}
+
+#[test]
 fn costly_selectors_of_many_subscribers_wait_for_a_plain_consumer() {
     for (define, source, target) in [("queue q", "topic://t/#", "topic://t/x"), ("channel c", "c", "c")] {
         let (mut broker, text) = (check(&format!("{INNOCENT}\n{define}")), "a".repeat(3_500));
@@ -71,6 +86,66 @@ fn costly_selectors_of_many_subscribers_wait_for_a_plain_consumer() {
         broker.run();
         continue_with(&mut broker, "got C7 = 2\ngot C8 =");
     }
+}
+
+#[test]
+fn costly_selectors_that_wait_for_their_turn_keep_no_messages_in_memory() {
+    for (kind, options) in [("queue", ""), ("queue", "browse"), ("channel", "")] {
+        let settings = BrokerSettings { cache: 0, ..Broker::settings() };
+        let (mut broker, text) = (Broker::with(settings), "a".repeat(3_500));
+        for n in 0..CROWD {
+            let consume = format!("consume C{n} s{n} credit=0 {options} selector=\"{}\"", costly(n));
+            let publish = format!("publish s{n} 1{{a={text},b={n}}}");
+            // A browser sees only earlier messages, and a channel's subscriber only later ones.
+            let [first, second] = if kind == "queue" { [publish, consume] } else { [consume, publish] };
+            run_lines(&mut broker, &format!("{kind} s{n}\n{first}\n{second}"));
+        }
+        let crowd: Vec<_> =
+            (0..CROWD).map(|n| broker.consumers[&format!("C{n}")].consumer.unwrap()).collect();
+        for &consumer in &crowd {
+            broker.engine.handle(broker.now, Command::Credit { consumer, limit: 10, drain: false });
+        }
+        // The bytes in memory at the first turn after which so many consumers have their message.
+        let mut resident = BTreeMap::new();
+        for _ in 0..10 * CROWD {
+            broker.engine.run(broker.now, TASKS);
+            broker.collect();
+            let served = crowd.iter().filter(|it| broker.engine.broker.clients.consumers[**it].sent > 0);
+            resident.entry(served.count()).or_insert(broker.engine.state().bodies.resident());
+            broker.answer_loads();
+        }
+        assert!(resident.contains_key(&CROWD), "{kind} {options}: {resident:?}");
+        assert!(
+            resident.range(CROWD / 2..).all(|(_, bytes)| *bytes < 10_000),
+            "{kind} {options}: {resident:?}"
+        );
+    }
+}
+
+#[test]
+fn a_costly_task_that_reads_a_backlog_lets_other_costly_tasks_run() {
+    let settings = BrokerSettings { cache: 0, ..Broker::settings() };
+    let (mut broker, text) = (Broker::with(settings), "a".repeat(3_500));
+    for (name, number, skipped) in [("long", 1, 100), ("short", 2, 3)] {
+        let consume = format!("consume {name} {name} credit=0 selector=\"{}\"", costly(number));
+        continue_with(&mut broker, &format!("queue {name}\n{consume}"));
+        (0..skipped).for_each(|n| run_lines(&mut broker, &format!("publish {name} {n}{{a={text}}}")));
+        continue_with(&mut broker, &format!("publish {name} last{{b={number}}}"));
+    }
+    let [long, short] = ["long", "short"].map(|name| broker.consumers[name].consumer.unwrap());
+    for consumer in [long, short] {
+        broker.engine.handle(broker.now, Command::Credit { consumer, limit: 10, drain: false });
+    }
+    let is_served = |_| {
+        broker.engine.run(broker.now, TASKS);
+        broker.collect();
+        broker.answer_loads();
+        broker.engine.broker.clients.consumers[short].sent > 0
+    };
+    assert!((0..40).any(is_served));
+    assert_eq!(broker.engine.broker.clients.consumers[long].sent, 0);
+    broker.run();
+    continue_with(&mut broker, "got long = last\ngot short = last");
 }
 
 /// A task with little time may publish, too: queued commands do, and expired messages.

@@ -15,7 +15,7 @@ pub(crate) fn of_broker(broker: &mut Broker) -> ActivityView {
         state.federation.peers.link_names.values().filter_map(|key| state.federation.peers.links.get(key));
     ActivityView {
         broker: state.settings.name.clone(),
-        busy: work.has_tasks()
+        busy: broker.has_tasks()
             || work.awaits_sync()
             || broker.reads.loading.is_active()
             || state.federation.ownership.awaits_any_table(&state.federation.peers)
