@@ -98,7 +98,7 @@ impl Engine {
         federation::holds_command(&mut self.broker, now, command)
     }
 
-    /// Does up to `budget` pieces of waiting work; whether more is waiting.
+    /// Does up to `budget` pieces of waiting work; whether more can run now.
     pub fn run(&mut self, now: Now, budget: usize) -> bool {
         self.storage().set_now(now);
         self.storage().ring_timers();
@@ -120,7 +120,7 @@ impl Engine {
         // Commands have searched the index of filters in their own time.
         self.state().fanout.filters.take_steps();
         self.run_tasks(budget);
-        if !self.storage().work.costly.is_empty() {
+        if self.broker.next_costly_task().is_some() {
             self.run_costly_tasks(budget);
         }
         self.broker.review_delivery_memory();

@@ -186,7 +186,7 @@ impl Broker {
         self.storage.work.costly.front().copied().filter(|task| !self.reads.loading.is_awaited_by(*task))
     }
 
-    /// The most reads, one after the other, that a task needs before it makes progress; 0 if it waits for none.
+    /// The reads for which a costly task may keep its place: as many as it needs for any progress, or 0 if it waits for none.
     pub(crate) fn reads_for_one_turn(&self, task: Task) -> usize {
         if self.reads.loading.is_awaited_by(task) { 1 + self.pins_to_keep(task) } else { 0 }
     }

@@ -182,7 +182,7 @@ pub(crate) struct Work {
     pub(crate) tasks: VecDeque<Task>,
     /// Tasks that have used up what a turn may look at. They go on once in each round of the others.
     pub(crate) costly: VecDeque<Task>,
-    /// Tasks that are left of that round.
+    /// Tasks that are left of the round that follows costly work.
     pub(crate) round: usize,
     /// The reads for which the first costly task has kept its place.
     pub(crate) costly_reads: usize,
