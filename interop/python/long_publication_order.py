@@ -261,3 +261,39 @@ def test_a_leaf_keeps_its_order_at_a_new_hub_and_with_a_join_to_another_leaf(mak
             network.ledger.await_publications()
         assert not network.faults(["jms-H", "jms-Y", "mqtt-Y"])
     proves("HI-8")
+
+
+def test_a_leafs_backlog_reaches_a_channel_that_has_left_the_topic_mode_at_any_site(make_broker, tmp_path):
+    with Network(make_broker, tmp_path, LINKS) as network:
+
+        def connect(member: Broker) -> Client:
+            return network.enter_context(Client(member.amqp_port, "app", user=LOGIN[0], password=LOGIN[1]))
+
+        def subscribe(name: str):
+            followers = [it for it in network.sites[name] if it is not network.leader(name)]
+            client = connect((followers or network.sites[name])[0])
+            return client, client.receiver("rates", capability="topic", name="s", durable=True)
+
+        for name in "GHY":
+            network.leader(name).api.must("PUT", "channels", "rates", body={})
+            subscribe(name)[0].close()
+        network.await_idle()
+        lines = network.lines["XG"] + network.lines["XH"]
+        for line in lines:
+            line.down()
+        bodies = [f"{number:200}" for number in range(300)]
+        connect(network.leader("X")).sender("topic://rates").send_all(bodies, durable=True)
+        for name in "GHY":
+            network.leader(name).api.must("PUT", "channels", "rates", body={"can_receive": True})
+        await_idle(*map(network.leader, "GHY"), within=PATIENCE_S)
+        for name in "GHX":
+            network.leader(name).restart()
+        for line in lines:
+            line.width = 8_000
+            line.up()
+        eventually(lambda: [network.leader(name).depth("rates") for name in "GHY"], [len(bodies)] * 3, PATIENCE_S)
+        network.await_idle()
+        for name in "GHY":
+            assert subscribe(name)[1].accept(len(bodies)) == bodies
+            assert network.leader(name).depth("DLQ", "queues") == 0
+    proves("INT-18")

@@ -28,9 +28,11 @@ def test_a_publication_that_is_too_large_for_a_link_is_resent_once_and_blocks_no
     assert depths("DLQ") == 2
 
 
-def test_order_stamps_add_little_to_the_bytes_of_a_link(make_broker):
+@pytest.mark.parametrize("role", ["", "leaf = true"], ids=["router", "leaf"])
+def test_order_stamps_add_little_to_the_bytes_of_a_link(make_broker, role):
     def bytes_at(compatibility):
-        entry, far = (make_broker(name=name, compatibility=compatibility) for name in "AB")
+        entry = make_broker(name="A", broker=role, compatibility=compatibility)
+        far = make_broker(name="B", compatibility=compatibility)
         with contextlib.closing(Line(far.amqp_port)) as line:
             entry.link(far, address=[line.url], compression="off")
             subscriber = far.connect("app").receiver("prices/#", capability="topic", name="s", durable=True)
@@ -84,3 +86,25 @@ def test_the_backlog_of_a_cleared_interest_arrives_before_later_publications(mak
         eventually(lambda: entry.cli("interest", "explain", "prices/gold", "--to", "B").returncode, 0)
         entry.connect().sender("topic://prices/gold").send("later", durable=True)
         assert subscriber.accept(301) == [*bodies, "later"]
+
+
+def test_the_backlog_of_a_leaf_reaches_a_channel_beyond_its_hub_after_a_change_of_mode_and_kills(make_broker):
+    leaf = make_broker(name="L", broker="leaf = true", compatibility="0.7")
+    with linked_by_line(make_broker) as (hub, far, _), contextlib.closing(Line(hub.amqp_port)) as line:
+        leaf.link(hub, address=[line.url])
+        subscriber = far.connect("app").receiver("prices/gold", capability="topic", name="s", durable=True)
+        await_idle(leaf, hub, far)
+        line.down()
+        bodies = [str(number) for number in range(300)]
+        leaf.connect().sender("topic://prices/gold").send_all(bodies, durable=True)
+        far.channels("prices/gold", can_receive=True)
+        await_idle(hub, far)
+        for broker in (leaf, hub):
+            broker.restart()
+        line.up()
+        assert subscriber.accept(300) == bodies
+        await_idle(leaf, hub, far)
+        leaf.connect().sender("topic://prices/gold").send("cut off", durable=True)
+        await_idle(leaf, hub, far)
+        far.connect().sender("topic://prices/gold").send("local", durable=True)
+        assert subscriber.accept(1) == ["local"]

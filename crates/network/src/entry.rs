@@ -234,11 +234,10 @@ pub struct Wanted {
     /// Whether one of them is a durable subscription, which needs messages while it is offline. For queues: whether they are exclusive.
     pub durable: bool,
     /// For channels: whether `can_receive` is set. For queue wildcards: whether a consumer may receive all that match.
-    /// For topics: false if a channel has this name and takes no publications.
     pub can_receive: bool,
     /// For queues: the joins and subscriptions that fill it, sorted. This crate does not interpret their names.
     pub copies: Box<[Name]>,
-    /// For queues: whether a consumer has credit and nothing to do.
+    /// For queues: whether a consumer has credit and nothing to do. For topics, see [`Self::names_open_channel`].
     pub idle: bool,
     /// For ActiveMQ: the shortest paths to its consumers. Each has a line for each broker, with the id that ActiveMQ knows it by, and
     /// begins with the broker that has the entry.

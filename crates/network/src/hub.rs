@@ -24,8 +24,8 @@ pub struct Summary {
     pub topics: BTreeMap<Name, bool>,
     /// Those of them that cover a durable subscription at this broker.
     pub own: BTreeSet<Name>,
-    /// Those of them that name a channel at this broker which takes no publications.
-    pub closed: BTreeSet<Name>,
+    /// How often a channel in the network has left the topic mode, if this broker counts that.
+    pub closings: Option<u64>,
     /// Whether every broker of the network is reachable, so that a missing entry means something.
     pub is_whole: bool,
 }
@@ -45,8 +45,8 @@ struct Feed {
     visible: BTreeMap<BrokerId, Option<u64>>,
     /// Whether the view has other leaves, or the leaf looks for some. Any change of links may then concern it.
     sees_leaves: bool,
-    /// The version of the leaf's entries, [`Summary::is_whole`], and whether there are other leaves, as last sent.
-    told: (Version, bool, bool),
+    /// The version of the leaf's entries, [`Summary::is_whole`], whether there are other leaves, and [`Summary::closings`], as last sent.
+    told: (Version, bool, bool, Option<u64>),
     /// A message is due even without a change, so that the leaf can check its view.
     must_tell: bool,
     outbox: VecDeque<View>,
@@ -213,11 +213,11 @@ impl Hub {
                 view.extend(confidential);
                 index.narrow(entries, leaf, &mut view);
                 view.extend(summary.topics.iter().map(|(filter, durable)| {
-                    let wanted = Wanted::of_summary(*durable, summary.own.contains(filter))
-                        .with_can_receive(!summary.closed.contains(filter));
+                    let wanted = Wanted::of_summary(*durable, summary.own.contains(filter));
                     ((own, Key::Topic(filter.clone())), Value::Wanted(wanted))
                 }));
-                let last = View { seen, is_whole: summary.is_whole, leaves, ..View::default() };
+                let &Summary { is_whole, closings, .. } = summary;
+                let last = View { seen, is_whole, leaves, closings, ..View::default() };
                 feed.send(view, &last, entries, graph);
             }
             false
@@ -289,7 +289,8 @@ impl Feed {
             }
             self.origins.insert(broker, (name, is_lost));
         }
-        let told = std::mem::replace(&mut self.told, (last.seen, last.is_whole, last.leaves > 1));
+        let told =
+            std::mem::replace(&mut self.told, (last.seen, last.is_whole, last.leaves > 1, last.closings));
         if std::mem::take(&mut self.must_tell) || told != self.told || !parts.is_empty() || !held.is_empty() {
             self.queue(parts, &Vec::from_iter(held), last);
         }

@@ -37,6 +37,7 @@ struct Source {
     seen: Version,
     is_whole: bool,
     leaves: u32,
+    closings: Option<u64>,
 }
 
 impl Source {
@@ -140,6 +141,13 @@ impl Leaf {
         self.sources.get(&hub).map_or(0, |source| source.leaves)
     }
 
+    pub(crate) fn closings_of_hubs(&self) -> impl Iterator<Item = (BrokerId, Option<u64>)> {
+        self.sources
+            .iter()
+            .filter(|(_, source)| source.is_current)
+            .map(|(hub, source)| (*hub, source.closings))
+    }
+
     /// A watch was published with this number, or withdrawn.
     pub(crate) fn note_watch(
         &mut self,
@@ -216,7 +224,7 @@ impl Leaf {
         if source.pieces.1 > 4 * MAX_TABLE {
             return Err(Fault::TableFull);
         }
-        let View { sum, seen, is_whole, leaves, .. } = view;
+        let View { sum, seen, is_whole, leaves, closings, .. } = view;
         source.pieces.0.push(view);
         let Some(sum) = sum else { return Ok(()) };
         let (pieces, _) = std::mem::take(&mut source.pieces);
@@ -228,7 +236,7 @@ impl Leaf {
             return if is_first && source.entries.is_empty() { Err(Fault::Malformed) } else { Ok(()) };
         }
         (source.is_answered, source.is_current) = (true, true);
-        (source.seen, source.is_whole, source.leaves) = (seen, is_whole, leaves);
+        (source.seen, source.is_whole, source.leaves, source.closings) = (seen, is_whole, leaves, closings);
         if has_changes || is_first {
             self.merge(table, own, now);
         }

@@ -139,6 +139,11 @@ impl Network {
         self.leaf.as_ref().map(Leaf::is_whole)
     }
 
+    /// At a leaf: [`Summary::closings`] of each connected hub that has sent its view.
+    pub fn closings_of_hubs(&self) -> impl Iterator<Item = (BrokerId, Option<u64>)> {
+        self.leaf.iter().flat_map(Leaf::closings_of_hubs)
+    }
+
     /// At a leaf: the number of leaves that a hub had when it last spoke.
     #[must_use]
     pub fn leaves_of(&self, hub: BrokerId) -> u32 {

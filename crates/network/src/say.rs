@@ -89,6 +89,8 @@ pub struct View {
     pub is_whole: bool,
     /// The number of the hub's leaves.
     pub leaves: u32,
+    /// See [`Summary::closings`](crate::Summary::closings).
+    pub closings: Option<u64>,
 }
 
 /// The new entries of one broker in a view.

@@ -35,8 +35,8 @@ pub use component::{Component, StoredComponent};
 pub use dead_letter::{DeadLetter, HeaderField, HeaderValue};
 pub use event::{Extra, Feedback, StoredEvent};
 pub use fact::{
-    AdvertisedSettings, ClockSteps, Delegation, Fact, FactKey, FileSettings, KnownInstance, KnownLink,
-    Leftover, MqiAttributes, RawFact, RedeliveryDelay, ResendBatch, STEP_MS, StoredCompatibility,
+    AdvertisedSettings, ClockSteps, Delegation, Fact, FactKey, FileSettings, KnownChannel, KnownInstance,
+    KnownLink, Leftover, MqiAttributes, RawFact, RedeliveryDelay, ResendBatch, STEP_MS, StoredCompatibility,
     SubscriptionGeneration, UserIdentity,
 };
 pub use fork::{Fork, ForkedStore, Replicated};

@@ -8,7 +8,8 @@ use crate::federation::peer::{operations, roster};
 use crate::federation::publication::order::{holds, new_hub, stamps};
 use crate::federation::publication::subscription::{follow, stand_in};
 use crate::federation::publication::{
-    bridge_echo, forward, leaf_summary, mode_change, rebuilt_hub, receipts, remote_subscribers,
+    bridge_echo, forward, known_channels, leaf_summary, mode_change, rebuilt_hub, receipts,
+    remote_subscribers,
 };
 use crate::federation::routing::detour::Detours;
 use crate::federation::routing::gossip::send_table;
@@ -75,6 +76,7 @@ pub(crate) fn talk(broker: &mut Broker) -> bool {
     bridge_echo::follow_topology(&mut broker.storage.state);
     demand::tell_demand(broker);
     forward::tell_topics(broker);
+    known_channels::review(&mut broker.storage);
     let topology = broker.state().federation.routing.topology;
     new_peers::follow_table(&mut broker.storage.state);
     let unplanned = demand::follow_demand(broker, is_tick);
@@ -87,6 +89,7 @@ pub(crate) fn talk(broker: &mut Broker) -> bool {
     }
     let unplanned = follow::review_due(broker, is_tick) || unplanned;
     stand_in::follow(&mut broker.storage);
+    known_channels::follow_hubs(&mut broker.storage);
     let more_topics = remote_subscribers::follow_topics(broker) || new_hub::copy_backlogs(broker);
     let has_moved = broker.state().federation.routing.topology != topology;
     if has_moved && broker.state().federation.peers.activemq.is_near {
@@ -97,16 +100,8 @@ pub(crate) fn talk(broker: &mut Broker) -> bool {
     if is_tick {
         known_links::forget_deleted(&mut broker.storage);
         // A retirement that is under way has yet to pass its broker's name on.
-        let withheld: Vec<BrokerId> = broker
-            .storage
-            .state
-            .federation
-            .peers
-            .retirements
-            .iter()
-            .flat_map(Retiring::brokers)
-            .copied()
-            .collect();
+        let retirements = broker.state().federation.peers.retirements.iter();
+        let withheld: Vec<BrokerId> = retirements.flat_map(Retiring::brokers).copied().collect();
         offline_rosters::tell_rosters(&mut broker.storage, None, &withheld);
     }
     if is_tick || broker.state().federation.routing.stranded.more {

@@ -113,7 +113,7 @@ pub(crate) use publication::forward::{
 };
 pub(crate) use publication::late_subscribers::{may_have_missed, on_subscription_replaced};
 pub(crate) use publication::mode_change::{
-    is_marked as is_kept_for_channel, is_owed as is_owed_to_channel, mark_join_copy, must_join_wait,
+    is_for_channel_here as is_kept_for_channel, is_owed as is_owed_to_channel, mark_join_copy, must_join_wait,
 };
 pub(crate) use publication::order::barriers::{hold_publication, mark_copy as set_barrier};
 pub(crate) use publication::order::new_hub::lacks_backlog as hub_lacks_backlog;

@@ -172,7 +172,7 @@ impl Broker {
             return Forwarded::Settled;
         }
         let mut extra = self.storage.state.joined_extra(source, event, origin, hops);
-        federation::mark_join_copy(&self.storage.state, key, &mut extra);
+        federation::mark_join_copy(&self.storage.state, key, event, &mut extra);
         federation::set_barrier(&self.storage.state, key, event, &mut extra);
         let mut parcel = parcel(&self.storage.state.stores[source], event, extra);
         let arrival = self.arrive(target, &mut parcel);

@@ -9,8 +9,9 @@ use crate::{definition, federation};
 use postroad_model::definition::Noun;
 use postroad_model::id::{BrokerId, EventId, ObjectKey};
 use postroad_record::{
-    ClockSteps, Delegation, Fact, FactKey, FileSettings, KnownInstance, KnownLink, Leftover, Place, RawFact,
-    Record, RedeliveryDelay, ResendBatch, StoredCompatibility, SubscriptionGeneration, UserIdentity,
+    ClockSteps, Delegation, Fact, FactKey, FileSettings, KnownChannel, KnownInstance, KnownLink, Leftover,
+    Place, RawFact, Record, RedeliveryDelay, ResendBatch, StoredCompatibility, SubscriptionGeneration,
+    UserIdentity,
 };
 use postroad_store::checkpoint::{Sink, TrackedMap};
 use std::collections::{BTreeMap, BTreeSet};
@@ -34,7 +35,8 @@ pub(crate) struct Facts {
     pub(crate) is_suspended: bool,
     pub(crate) backfilled: BTreeSet<BrokerId>,
     pub(crate) hub_filters: BTreeSet<(BrokerId, String)>,
-    pub(crate) closed_channels: BTreeSet<(BrokerId, String)>,
+    pub(crate) known_channels: TrackedMap<(Arc<str>, BrokerId), KnownChannel>,
+    pub(crate) closings: BTreeMap<BrokerId, u64>,
     pub(crate) routing_peers: BTreeSet<(String, BrokerId)>,
     pub(crate) new_hubs: BTreeSet<String>,
     pub(crate) delegation: Option<Delegation>,
@@ -81,9 +83,10 @@ impl Storage {
             Fact::Suspended(holds) => facts.is_suspended = holds,
             Fact::Backfilled { broker, holds } => include(&mut facts.backfilled, broker, holds),
             Fact::HubFilter { hub, filter, holds } => include(&mut facts.hub_filters, (hub, filter), holds),
-            Fact::ClosedChannel { broker, name, holds } => {
-                include(&mut facts.closed_channels, (broker, name), holds);
+            Fact::KnownChannel { broker, name, channel } => {
+                put_tracked(&mut facts.known_channels, (name.into(), broker), channel);
             }
+            Fact::Closings { hub, count } => put(&mut facts.closings, hub, count),
             Fact::RoutedByPeer { channel, peer, holds } => {
                 include(&mut facts.routing_peers, (channel, peer), holds);
             }
@@ -96,17 +99,10 @@ impl Storage {
             Fact::Leftover { object, leftover } => put(&mut facts.leftovers, object, leftover),
             Fact::Missed { object, filter, range } => put(&mut facts.missed, (object, filter), range),
             Fact::MqiAttributes(attributes) => mq::attributes::apply(self, attributes),
-            Fact::Delayed { place, event, delay: Some(delay) } => {
-                _ = facts.delays.insert((place, event), delay);
-            }
-            Fact::Delayed { place, event, delay: None } => _ = facts.delays.remove(&(place, event)),
-            Fact::TemporaryQueue { name, user: Some(user) } => _ = facts.temporary_queues.insert(name, user),
-            Fact::TemporaryQueue { name, user: None } => _ = facts.temporary_queues.remove(&name),
-            Fact::KnownLink { broker, name, link: Some(link) } => {
-                _ = facts.known_links.insert((broker, name.into()), *link);
-            }
-            Fact::KnownLink { broker, name, link: None } => {
-                _ = facts.known_links.remove(&(broker, name.into()));
+            Fact::Delayed { place, event, delay } => put_tracked(&mut facts.delays, (place, event), delay),
+            Fact::TemporaryQueue { name, user } => put_tracked(&mut facts.temporary_queues, name, user),
+            Fact::KnownLink { broker, name, link } => {
+                put_tracked(&mut facts.known_links, (broker, name.into()), link.map(|it| *it));
             }
             Fact::Unknown(raw) => {
                 if let Some(removal) = raw.removal() {
@@ -143,6 +139,11 @@ impl Facts {
             let link = Some(Box::new(link.clone()));
             visit(Fact::KnownLink { broker: *broker, name: name.to_string(), link }.into());
         });
+        sink.each(&self.known_channels, |(name, broker), &channel, visit| {
+            visit(
+                Fact::KnownChannel { broker: *broker, name: name.to_string(), channel: Some(channel) }.into(),
+            );
+        });
     }
 
     /// The facts of which a broker has at most one.
@@ -173,7 +174,8 @@ impl Facts {
             is_suspended: _,
             backfilled: _,
             hub_filters: _,
-            closed_channels: _,
+            known_channels: _,
+            closings: _,
             routing_peers: _,
             new_hubs: _,
             delegation: _,
@@ -229,8 +231,8 @@ impl Facts {
         for (hub, filter) in &self.hub_filters {
             visit(Fact::HubFilter { hub: *hub, filter: filter.clone(), holds: true });
         }
-        for (broker, name) in &self.closed_channels {
-            visit(Fact::ClosedChannel { broker: *broker, name: name.clone(), holds: true });
+        for (&hub, &count) in &self.closings {
+            visit(Fact::Closings { hub, count: Some(count) });
         }
         for (channel, peer) in &self.routing_peers {
             visit(Fact::RoutedByPeer { channel: channel.clone(), peer: *peer, holds: true });
@@ -275,7 +277,8 @@ fn survives_salvage(state: &State, fact: &Fact, lost_state: bool) -> bool {
         | Fact::Rebuilt(_)
         | Fact::Suspended(_)
         | Fact::HubFilter { .. }
-        | Fact::ClosedChannel { .. }
+        | Fact::KnownChannel { .. }
+        | Fact::Closings { .. }
         | Fact::RoutedByPeer { .. }
         | Fact::NewHub { .. }
         | Fact::HomeResolved { .. }
@@ -290,6 +293,13 @@ fn survives_salvage(state: &State, fact: &Fact, lost_state: bool) -> bool {
 }
 
 fn put<K: Ord, V>(map: &mut BTreeMap<K, V>, key: K, value: Option<V>) {
+    match value {
+        Some(value) => map.insert(key, value),
+        None => map.remove(&key),
+    };
+}
+
+fn put_tracked<K: Ord + Clone, V>(map: &mut TrackedMap<K, V>, key: K, value: Option<V>) {
     match value {
         Some(value) => map.insert(key, value),
         None => map.remove(&key),

@@ -42,6 +42,7 @@ mod joins;
 mod kept;
 mod lagging;
 mod large_network;
+mod leaf_mode_changes;
 mod leaf_order;
 mod leaf_subscriptions;
 mod leaves;

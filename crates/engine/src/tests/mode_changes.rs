@@ -8,6 +8,7 @@ use super::rerouting::stop;
 use super::sessions::keep;
 use super::topic_filters::excluding;
 use crate::admin::Request;
+use crate::store::role::KEPT_QUEUE;
 use postroad_model::definition::{LinkSettings, Noun};
 use postroad_testkit::proves;
 
@@ -270,4 +271,35 @@ fn the_mode_holds_while_any_peer_that_routes_the_channel_is_offline() {
             &format!("pass 9\n{other}: delete t->t@b\npass 9\n{other}: publish t 1\npass 3\nb: got S ="),
         );
     }
+}
+
+#[test]
+fn a_broker_that_hears_of_an_offline_session_does_not_open_the_channel_of_its_name() {
+    let mut net = Network::new(&["a", "b", "c"]);
+    net.link(0, "b", 1, LinkSettings::default());
+    play(&mut net, "b: channel t can_receive=true; object t::S; consume S t::S credit=99");
+    keep(&mut net.brokers[1], "M", "t");
+    play(&mut net, "pass 3");
+    stop(&mut net, 1);
+    play(&mut net, "pass 9");
+    net.link(2, "a", 0, LinkSettings::default());
+    play(&mut net, "pass 9\nc: publish topic://t 1\npass 3");
+    let state = net.brokers[2].engine.state();
+    let kept = state.queues.iter().filter(|(name, _)| name.starts_with(KEPT_QUEUE));
+    assert_eq!(kept.map(|(_, key)| state.stores[*key].log.len()).sum::<u64>(), 1);
+    net.down = None;
+    play(&mut net, "pass 20\nb: got S =");
+}
+
+#[test]
+fn a_broker_that_hears_of_an_offline_channel_delivers_its_backlog() {
+    let mut net = Network::new(&["a", "b", "c"]);
+    net.link(0, "b", 1, LinkSettings::default());
+    play(&mut net, "b: channel t; object t::S; consume S t::S credit=99\npass 3");
+    stop(&mut net, 1);
+    play(&mut net, "pass 9");
+    net.link(2, "a", 0, LinkSettings::default());
+    play(&mut net, "pass 9\nc: publish topic://t 1\nb: channel t can_receive=true");
+    net.down = None;
+    play(&mut net, "pass 20\nc: publish topic://t 2\npass 5\nb: got S = 1");
 }

@@ -11,7 +11,7 @@ use crate::state::State;
 use crate::store::origins::Verdict;
 use crate::topic::{retained, settings};
 use postroad_model::definition::Noun;
-use postroad_model::id::{BodyId, BrokerId, EventId, StoreKey, WallMs};
+use postroad_model::id::{BodyId, EventId, StoreKey, WallMs};
 use postroad_model::refusal::{Code, Refusal};
 use postroad_record::{Extra, StoredEvent};
 use std::sync::Arc;
@@ -182,7 +182,7 @@ pub(crate) fn place_by_topic(state: &State, store: StoreKey, event: StoredEvent)
         let is_known =
             |origin| state.has_publication(origin) || channel.origins.judge(origin) == Verdict::Duplicate;
         let is_new = !extra.origin.is_some_and(is_known);
-        let is_owed = federation::is_kept_for_channel(&event, BrokerId(state.broker_id))
+        let is_owed = federation::is_kept_for_channel(state, extra)
             && extra.origin.is_some_and(|origin| federation::is_owed_to_channel(state, channel, origin));
         (is_owed || (is_new && federation::stores_publications(state, channel))).then_some(channel.key)
     });

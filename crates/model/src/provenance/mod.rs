@@ -10,7 +10,7 @@ mod tests;
 
 use crate::id::{EventId, Origin, StoreUid};
 pub use markers::{FillMarker, Redirection, ResendMarker, RetainStamp, RetainedChange, Ticket};
-pub use order::{Barrier, BarrierKind, Digest, OrderStamp, Previous};
+pub use order::{Barrier, BarrierKind, Digest, LeafStamp, OrderStamp, Previous};
 use serde::{Deserialize, Serialize};
 
 /// Entries that a provenance keeps behind the markers of network subscriptions (LOOP-3).

@@ -19,8 +19,12 @@ const UNKNOWN: Tag = *b"\xf9pr?";
 const SAME_STORE: Tag = *b"\xf9pr=";
 /// A filter whose predecessor has the origin store in the entry before. Its bits are inverted, because it was not passed.
 const OTHER_STORE: Tag = *b"\xf9pr<";
-/// The broker that this copy is for, if it has a subscriber of exactly its topic.
+/// The broker that this copy is for, if its channel of that topic takes publications.
 const FOR_CHANNEL: Tag = *b"\xf9chn";
+/// The hub to which a leaf sends this copy, and that hub's count of closed channels. Its number is no distance.
+const FROM_LEAF: Tag = *b"\xf9lef";
+/// The same if the topic's channel is routed at the leaf.
+const FROM_ROUTING_LEAF: Tag = *b"\xf9ler";
 /// The entry broker and the sequence number of a barrier, which is no part of a stamp. Its number is no distance.
 const BARRIER: Tag = *b"\xf9bar";
 /// The same for a leaf's join to its hub.
@@ -78,6 +82,17 @@ pub struct OrderStamp {
     pub sequence: u64,
 }
 
+/// What a leaf knew of the modes of channels when it queued a publication for a hub.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LeafStamp {
+    /// That hub.
+    pub hub: Digest,
+    /// How often a channel had left the topic mode, by that hub's count. `None` if another hub has told the leaf of later closings.
+    pub closings: Option<u64>,
+    /// Whether a join or an interest setting at the leaf routed the topic's channel.
+    pub is_routed: bool,
+}
+
 /// The copy that a join makes of an event must not overtake the publications below a sequence number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Barrier {
@@ -124,7 +139,10 @@ fn is_barrier(entry: &Entry) -> bool {
 #[inline]
 fn is_of_stamp(entry: &Entry) -> bool {
     entry[0] == HEAD[0]
-        && matches!(decode(entry).0, HEAD | FIRST | UNKNOWN | SAME_STORE | OTHER_STORE | FOR_CHANNEL)
+        && matches!(
+            decode(entry).0,
+            HEAD | FIRST | UNKNOWN | SAME_STORE | OTHER_STORE | FOR_CHANNEL | FROM_LEAF | FROM_ROUTING_LEAF
+        )
 }
 
 /// The order of publications.
@@ -179,7 +197,7 @@ impl Provenance {
         self.0.rotate_left(others);
     }
 
-    /// Adds to the stamp that this copy is for a broker with a subscriber of exactly its topic. A leaf's copy has no other part of a stamp.
+    /// Adds to the stamp that this copy is for a broker whose channel of that topic takes publications.
     pub fn set_for_channel(&mut self, broker: BrokerId) {
         let at = self.0.iter().position(|entry| entry.starts_with(&HEAD)).map_or(0, |head| head + 1);
         self.0.insert(at, encode(FOR_CHANNEL, Digest::of_broker(broker), 0));
@@ -191,6 +209,27 @@ impl Provenance {
     pub fn is_for_channel(&self, broker: BrokerId) -> bool {
         let mut marks = self.0.iter().filter(|entry| entry.starts_with(&FOR_CHANNEL));
         marks.any(|entry| decode(entry).1 == Digest::of_broker(broker))
+    }
+
+    /// Replaces the stamp with that of a leaf.
+    pub fn set_leaf_stamp(&mut self, LeafStamp { hub, closings, is_routed }: LeafStamp) {
+        self.remove_order_stamp();
+        let tag = if is_routed { FROM_ROUTING_LEAF } else { FROM_LEAF };
+        self.0.insert(0, encode(tag, hub, closings.unwrap_or(u64::MAX)));
+    }
+
+    /// The stamp of a leaf.
+    #[must_use]
+    #[inline]
+    pub fn leaf_stamp(&self) -> Option<LeafStamp> {
+        let is_of_leaf =
+            |entry: &&Entry| entry.starts_with(&FROM_LEAF) || entry.starts_with(&FROM_ROUTING_LEAF);
+        let (tag, hub, closings) = decode(self.0.iter().find(is_of_leaf)?);
+        Some(LeafStamp {
+            hub,
+            closings: (closings != u64::MAX).then_some(closings),
+            is_routed: tag == FROM_ROUTING_LEAF,
+        })
     }
 
     /// The barrier of a join's copy.

@@ -194,3 +194,18 @@ fn a_barrier_and_a_stamp_are_set_and_removed_independently() {
     provenance.set_barrier(None);
     assert_eq!(provenance, Provenance::of_store(STORE));
 }
+
+#[test]
+fn the_stamp_of_a_leaf_is_no_store_and_is_removed_like_any_other() {
+    use super::{Digest, LeafStamp};
+    let store = StoreUid([1; 16]);
+    let mut provenance = Provenance::of_store(store);
+    for (closings, is_routed) in [(Some(9), false), (None, true)] {
+        let stamp = LeafStamp { hub: Digest::of_broker(BrokerId([3; 16])), closings, is_routed };
+        provenance.set_leaf_stamp(stamp);
+        assert_eq!((provenance.leaf_stamp(), provenance.entry_count()), (Some(stamp), 2));
+        assert_eq!(provenance.source(), Some(store));
+    }
+    provenance.remove_order_stamp();
+    assert_eq!(provenance, Provenance::of_store(store));
+}

@@ -186,6 +186,7 @@ fn put_view<B: Buffer>(view: &View, fields: &mut FieldWriter<'_, B>) {
     put_version(view.seen, fields);
     fields.put(&view.is_whole);
     fields.put(&view.leaves);
+    fields.put_optional(view.closings.as_ref());
 }
 
 fn view(fields: &mut FieldReader<'_>) -> Result<View, DecodeError> {
@@ -197,6 +198,7 @@ fn view(fields: &mut FieldReader<'_>) -> Result<View, DecodeError> {
         seen: version(fields)?,
         is_whole: fields.optional()?.unwrap_or_default(),
         leaves: fields.optional()?.unwrap_or_default(),
+        closings: fields.optional()?,
     })
 }
 

@@ -282,4 +282,17 @@ impl Wanted {
     pub fn covers_hub_subscription(&self) -> bool {
         payload(self).is_some()
     }
+
+    /// For a topic: whether a channel of this name takes publications for named objects.
+    #[must_use]
+    pub const fn names_open_channel(&self) -> bool {
+        self.idle
+    }
+
+    /// The same with another value of that. It travels as *idle*, because older releases drop the fields that they do not know.
+    #[must_use]
+    pub const fn with_open_channel(mut self, is_open: bool) -> Self {
+        self.idle = is_open;
+        self
+    }
 }

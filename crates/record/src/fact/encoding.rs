@@ -70,9 +70,11 @@ impl RawFact {
             ("~hub-filter", both) => {
                 of_broker(both).map(|(hub, filter)| Fact::HubFilter { hub, filter, holds })?
             }
-            ("~closed", both) => {
-                of_broker(both).map(|(broker, name)| Fact::ClosedChannel { broker, name, holds })?
+            ("~channel", both) => {
+                let (broker, name) = of_broker(both)?;
+                Fact::KnownChannel { broker, name, channel: self.parse(from_json)? }
             }
+            ("~closings", id) => Fact::Closings { hub: broker_id(id)?, count: self.parse(from_json)? },
             ("~routed", both) => {
                 of_broker(both).map(|(peer, channel)| Fact::RoutedByPeer { channel, peer, holds })?
             }
@@ -168,8 +170,11 @@ impl From<Fact> for RawFact {
             Fact::HubFilter { hub, filter, holds } => {
                 Self::new("~hub-filter", format!("{hub} {filter}"), flag(holds))
             }
-            Fact::ClosedChannel { broker, name, holds } => {
-                Self::new("~closed", format!("{broker} {name}"), flag(holds))
+            Fact::KnownChannel { broker, name, channel } => {
+                Self::new("~channel", format!("{broker} {name}"), channel.as_ref().map(to_json))
+            }
+            Fact::Closings { hub, count } => {
+                Self::new("~closings", hub.to_string(), count.as_ref().map(to_json))
             }
             Fact::RoutedByPeer { channel, peer, holds } => {
                 Self::new("~routed", format!("{peer} {channel}"), flag(holds))

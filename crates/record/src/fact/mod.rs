@@ -83,14 +83,21 @@ pub enum Fact {
         /// Whether the fact holds.
         holds: bool,
     },
-    /// Another broker has a durable subscription with the name of one of its channels, and that channel takes no publications (INT-18).
-    ClosedChannel {
+    /// A channel of any broker whose named objects take publications, or did so (INT-18).
+    KnownChannel {
         /// That broker.
         broker: BrokerId,
         /// The channel's name in the network.
         name: String,
-        /// Whether the fact holds.
-        holds: bool,
+        /// Its state.
+        channel: Option<KnownChannel>,
+    },
+    /// How many of those channels a hub has seen close. The hub stores that, and so do its leaves.
+    Closings {
+        /// The hub.
+        hub: BrokerId,
+        /// The count.
+        count: Option<u64>,
     },
     /// A peer has a remote join or an interest setting for a channel, which holds while that peer is offline (INT-18).
     RoutedByPeer {
@@ -310,6 +317,16 @@ pub struct KnownInstance {
     pub broker: String,
     /// Its latest advertisement.
     pub advertisement: Advertisement,
+}
+
+/// Whether the named objects of a channel take publications.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum KnownChannel {
+    /// They do.
+    Open,
+    /// At a hub: they did until the closing with this number.
+    Closed(u64),
 }
 
 /// One end of a link, with all that decides which topics cross it.

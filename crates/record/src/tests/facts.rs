@@ -27,7 +27,7 @@ macro_rules! names {
 names! {
     Configured, Compatibility, ClockSteps, FileUsers, Disowned, Resends, RefusedPeer, Replaced, Rebuilt, Backfilled,
     HubFilter, Delegation, HomeResolved, MqiAttributes, Advertised, Instances, Delayed, UserIdentity, Leftover, Missed,
-    TemporaryQueue, Suspended, KnownLink, ClosedChannel, RoutedByPeer, NewHub
+    TemporaryQueue, Suspended, KnownLink, KnownChannel, Closings, RoutedByPeer, NewHub
 }
 
 fn queue(name: &str, json: &str) -> Fact {
@@ -37,6 +37,10 @@ fn queue(name: &str, json: &str) -> Fact {
 
 pub(super) fn configured(name: &str) -> Fact {
     queue(name, r#"{"ttl":5000}"#)
+}
+
+fn known_channel(broker: BrokerId, name: &str, channel: crate::KnownChannel) -> Fact {
+    Fact::KnownChannel { broker, name: name.into(), channel: Some(channel) }
 }
 
 fn delayed(place: Place) -> Fact {
@@ -66,19 +70,22 @@ fn known_link(broker: BrokerId) -> Fact {
     Fact::KnownLink { broker, name: "b".into(), link: Some(Box::new(link)) }
 }
 
+fn resend_batch() -> ResendBatch {
+    let store = StoreUid([96, 93, 147, 117, 215, 5, 41, 66, 248, 175, 53, 216, 187, 212, 157, 5]);
+    ResendBatch {
+        relay: "b".into(),
+        owner: BrokerId([215, 48, 166, 182, 175, 88, 92, 39, 43, 193, 11, 247, 43, 40, 159, 131]),
+        pending: [(2, (Origin { store, event: 2 }, 1_024))].into(),
+        is_awaited: true,
+    }
+}
+
 /// The meaning of each line of `golden-facts.txt`.
 fn samples() -> Vec<Fact> {
     let hub = BrokerId(0x7f3d_f240_8d8a_e4cf_8ef2_c90c_7183_03c6_u128.to_be_bytes());
     let replaced = BrokerId(0x1fdf_13c6_552a_9879_80ae_b8d8_5c2c_315b_u128.to_be_bytes());
     let mut steps = ClockSteps::default();
     steps.note(3_600_000_000, 3_596_400_000);
-    let store = StoreUid([96, 93, 147, 117, 215, 5, 41, 66, 248, 175, 53, 216, 187, 212, 157, 5]);
-    let batch = ResendBatch {
-        relay: "b".into(),
-        owner: BrokerId([215, 48, 166, 182, 175, 88, 92, 39, 43, 193, 11, 247, 43, 40, 159, 131]),
-        pending: [(2, (Origin { store, event: 2 }, 1_024))].into(),
-        is_awaited: true,
-    };
     let generation = Some(SubscriptionGeneration { line: 1_798_876_346_584, after: 0 });
     let object = postroad_model::id::ObjectKey(0);
     let first = 1_099_511_627_778;
@@ -88,7 +95,7 @@ fn samples() -> Vec<Fact> {
         Fact::ClockSteps(Some(steps)),
         Fact::FileUsers(vec!["admin".into(), "auditor".into(), "clerk".into()]),
         Fact::Disowned { subscription: "12fc02cb5ff6937ec7df7b03de9b424c".into(), generation },
-        Fact::Resends { queue: "jobs".into(), batches: vec![batch] },
+        Fact::Resends { queue: "jobs".into(), batches: vec![resend_batch()] },
         Fact::RefusedPeer { link: "second".into(), peer: Some("B".into()) },
         Fact::Replaced { broker: replaced, holds: true },
         Fact::Rebuilt(true),
@@ -134,7 +141,9 @@ fn samples() -> Vec<Fact> {
         Fact::TemporaryQueue { name: "$tmp.c:1".into(), user: Some("app".into()) },
         Fact::Suspended(true),
         known_link(hub),
-        Fact::ClosedChannel { broker: hub, name: "news".into(), holds: true },
+        known_channel(hub, "news", crate::KnownChannel::Open),
+        known_channel(hub, "jobs", crate::KnownChannel::Closed(3)),
+        Fact::Closings { hub, count: Some(3) },
         Fact::RoutedByPeer { channel: "news".into(), peer: hub, holds: true },
         Fact::NewHub { name: "hub".into(), holds: true },
     ]

@@ -23,7 +23,9 @@ use crate::federation::publication::order::{barriers, holds, resends, stamps};
 use crate::federation::publication::origin_flags::Mark;
 use crate::federation::publication::rebuilt_broker::Early;
 use crate::federation::publication::subscription::stand_in;
-use crate::federation::publication::{custody, duplicates, origin, rebuilt_broker, subscription};
+use crate::federation::publication::{
+    custody, duplicates, mode_change, origin, rebuilt_broker, subscription,
+};
 use crate::ingest::arrive::{AfterCrash, Arrival, undecidable};
 use crate::ingest::event::Facts;
 use crate::ingest::{Body, Candidate, Source};
@@ -343,7 +345,12 @@ impl Intake<'_> {
         let event =
             arriving_event(&mut self.broker.storage.state, self.conn, store, message, carried, transit);
         let body = event.body;
+        let is_late = self.brings_publications() && mode_change::is_before_closing(self.state(), &event);
+        let late = is_late.then(|| event.clone());
         let taken = self.take_event(store, event, &delivery);
+        if let Some(event) = late.filter(|_| taken.is_ok()) {
+            mode_change::keep_for_closed(self.broker, &event);
+        }
         self.broker.storage.state.bodies.release(body, false);
         taken
     }

@@ -3,10 +3,11 @@
 //! The network's table forgets a broker that is away. A roster stays: it has the broker's id, its present and former names, and the
 //! filters of its durable subscriptions. A filter ends on the word of its own broker, or when an operator retires that broker.
 
+use crate::broker::Broker;
 use crate::federation::Federation;
 use crate::federation::flow::sender;
 use crate::federation::ownership::lost_relay;
-use crate::federation::publication::mode_change;
+use crate::federation::publication::known_channels;
 use crate::federation::publication::rebuilt_hub;
 use crate::federation::publication::{custody, remote_subscribers};
 use crate::state::State;
@@ -374,7 +375,8 @@ pub(crate) fn turn_flows(storage: &mut Storage) {
 }
 
 /// Brings the rosters in line with what the network's table says of a filter; false if it must be looked at again.
-pub(crate) fn follow_rosters(storage: &mut Storage, filter: &Arc<str>) -> bool {
+pub(crate) fn follow_rosters(here: &mut Broker, filter: &Arc<str>) -> bool {
+    let storage = &mut here.storage;
     if storage.state.federation.is_leaf() && has_rosters(&storage.state) {
         rebuilt_hub::follow_own_filter(storage, filter);
     }
@@ -383,7 +385,8 @@ pub(crate) fn follow_rosters(storage: &mut Storage, filter: &Arc<str>) -> bool {
         return true;
     };
     let durable = network.wanting(&key).into_iter().filter(|demand| demand.wanted.durable);
-    let modes: Vec<_> = durable.map(|demand| (demand.broker, !demand.wanted.can_receive)).collect();
+    let mut modes: Vec<_> =
+        durable.map(|demand| (demand.broker, demand.wanted.names_open_channel())).collect();
     let durable: BTreeSet<BrokerId> = modes.iter().map(|(broker, _)| *broker).collect();
     let holders = federation.peers.rosters.holders.get(filter).cloned().unwrap_or_default();
     let mut new: Vec<BrokerId> = durable.difference(&holders).copied().collect();
@@ -394,14 +397,20 @@ pub(crate) fn follow_rosters(storage: &mut Storage, filter: &Arc<str>) -> bool {
     // A broker that was set up anew takes the filter over.
     let is_taken_over = |id: &&BrokerId| federation.heir_of(**id).is_some_and(|heir| durable.contains(&heir));
     ended.extend(holders.iter().filter(is_taken_over));
-    for (broker, is_closed) in modes.into_iter().filter(|(id, _)| holders.contains(id) || new.contains(id)) {
-        mode_change::note_closed(storage, broker, filter, is_closed);
-    }
+    modes.retain(|(id, is_open)| {
+        (holders.contains(id) || new.contains(id))
+            && known_channels::is_open(&storage.state, *id, filter) != *is_open
+    });
     if storage.state.runtime.disk.is_full {
-        return new.is_empty() && ended.is_empty() && unsure.is_empty();
+        return modes.is_empty() && new.is_empty() && ended.is_empty() && unsure.is_empty();
     }
-    new.into_iter().for_each(|broker| keep_filter(storage, broker, filter));
-    ended.into_iter().for_each(|broker| end_filter(storage, broker, filter));
+    new.into_iter().for_each(|broker| _ = keep_filter(storage, broker, filter));
+    let holders = storage.state.federation.peers.rosters.holders.get(filter);
+    modes.retain(|(id, _)| holders.is_some_and(|it| it.contains(id)));
+    for (broker, is_open) in modes.into_iter().chain(ended.iter().map(|id| (*id, false))) {
+        known_channels::follow(here, broker, filter, is_open);
+    }
+    ended.into_iter().for_each(|broker| end_filter(&mut here.storage, broker, filter));
     unsure.is_empty()
 }
 
@@ -419,17 +428,17 @@ pub(crate) fn hand_over_filters(storage: &mut Storage) {
     }
 }
 
-/// From now on publications are kept for a filter of a broker.
-pub(crate) fn keep_filter(storage: &mut Storage, broker: BrokerId, filter: &str) {
+/// From now on publications are kept for a filter of a broker. Returns whether that is new.
+pub(crate) fn keep_filter(storage: &mut Storage, broker: BrokerId, filter: &str) -> bool {
     let rosters = &storage.state.federation.peers.rosters;
     let roster = rosters.all.get(&broker);
     let Some(roster) = roster.filter(|it| !it.is_retired() && !it.filters.contains(filter)) else {
-        return;
+        return false;
     };
     if rosters.bytes + filter.len() > MAX_TABLE {
         tracing::error!(broker = %roster.name, filter, "too many topic filters from other brokers: run 'postroad broker retire' for \
              brokers that no longer exist");
-        return;
+        return false;
     }
     custody::begin_keeping(storage, broker);
     storage.record(Record::FilterKept { broker, filter: filter.to_owned(), kept: true }, true);
@@ -441,14 +450,12 @@ pub(crate) fn keep_filter(storage: &mut Storage, broker: BrokerId, filter: &str)
         .entry(broker)
         .and_modify(|it| _ = it.learned_at.insert(filter.into(), now.mono));
     federation.routing.offline_rosters.tell_again(broker);
+    true
 }
 
 pub(crate) fn end_filter(storage: &mut Storage, broker: BrokerId, filter: &str) {
     storage.record(Record::FilterKept { broker, filter: filter.to_owned(), kept: false }, true);
-    // A leaf takes the modes from the summaries of its hubs.
-    if !storage.state.federation.is_leaf() {
-        mode_change::note_closed(storage, broker, filter, false);
-    }
+    known_channels::note(storage, broker, &filter.into(), false);
 }
 
 impl Rosters {

@@ -223,6 +223,13 @@ pub(crate) fn catch_up(broker: &mut Broker, join: JoinKey) -> bool {
     has_more
 }
 
+/// Copies all publications that have yet to be kept for a broker.
+pub(crate) fn catch_up_for(here: &mut Broker, broker: BrokerId) {
+    if let Some(join) = topic_join(here.state(), &kept_queue(broker)).map(|join| join.key) {
+        while catch_up(here, join) {}
+    }
+}
+
 /// Copies some publications of a neighbour's queue to the brokers that want them, unless they are kept already; whether there are more.
 /// They may be from before there were rosters, or their entry broker may be gone.
 pub(crate) fn rescue(here: &mut Broker, queue: StoreKey, rescue: &mut Rescue) -> bool {

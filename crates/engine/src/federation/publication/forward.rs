@@ -9,7 +9,7 @@ use crate::channel::switch_off::Switch;
 use crate::federation::peer::connection::Link;
 use crate::federation::peer::filters;
 use crate::federation::publication::subscription::stand_in;
-use crate::federation::publication::{channel_mode, custody, duplicates, mode_change, remote_subscribers};
+use crate::federation::publication::{channel_mode, custody, duplicates, known_channels, remote_subscribers};
 use crate::federation::routing::channel_switches;
 use crate::join::Join;
 use crate::scheduler::Task;
@@ -19,7 +19,7 @@ use crate::store::Store;
 use crate::topic::settings;
 use crate::topic::settings::before_wildcards;
 use postroad_model::definition::{Border, Crossing, DestinationKind};
-use postroad_model::id::StoreKey;
+use postroad_model::id::{BrokerId, StoreKey};
 use postroad_model::name::shorten;
 use postroad_model::provenance::Digest;
 use postroad_model::refusal::{Code, Refusal};
@@ -163,7 +163,7 @@ impl LocalInterest {
     }
 
     /// The interest that others are told under a name.
-    fn wanted(&mut self, name: &str, is_closed: bool) -> Option<Value> {
+    fn wanted(&mut self, name: &str, is_channel: bool) -> Option<Value> {
         self.durable_digests.remove(&Digest::of_filter(name));
         let filters = self.names.get(name).filter(|filters| !filters.is_empty());
         let Some(filters) = filters else {
@@ -172,9 +172,8 @@ impl LocalInterest {
         };
         let mut wanted = Wanted::new(u32::try_from(filters.len()).unwrap_or(u32::MAX), []);
         wanted.durable = filters.values().any(|durable| *durable);
-        wanted.can_receive = !(wanted.durable && is_closed);
         self.durable_digests.extend(wanted.durable.then(|| Digest::of_filter(name)));
-        Some(Value::Wanted(wanted))
+        Some(Value::Wanted(wanted.with_open_channel(is_channel)))
     }
 }
 
@@ -188,10 +187,14 @@ pub(crate) fn tell_topics(broker: &mut Broker) {
             return;
         }
         for name in state.federation.publications.local.tell(&filter, wanted) {
-            let is_closed = mode_change::is_closed(state, &name);
-            let value = state.federation.publications.local.wanted(&name, is_closed);
+            let (state, name) = (&mut broker.storage.state, Arc::<str>::from(name));
+            let is_open = known_channels::is_open_here(state, &name);
+            let value = state.federation.publications.local.wanted(&name, is_open);
             let Some(network) = state.federation.routing.network.as_mut() else { return };
-            network.set(Key::Topic(name.into()), value, now);
+            network.set(Key::Topic(Arc::clone(&name)), value, now);
+            let (own, is_stored) = (BrokerId(state.broker_id), is_open && !network.is_leaf());
+            known_channels::note(&mut broker.storage, own, &name, is_stored);
+            broker.storage.work.end_long_step();
         }
     }
 }

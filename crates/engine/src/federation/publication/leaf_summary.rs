@@ -1,7 +1,7 @@
 //! The topic filters that a hub tells its leaves (NET-1504). They cover all subscriptions of the network, and are few.
 
+use crate::federation::publication::known_channels;
 use crate::federation::publication::subscription::follow::are_all_there;
-use crate::federation::publication::{channel_mode, mode_change, order};
 use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;
@@ -63,8 +63,7 @@ pub(crate) fn update(storage: &mut Storage, has_moved: bool) {
                 .map(|it| (it, true));
             let told = network.all_demand().filter(|(key, ..)| matches!(key, Key::Topic(_)));
             let filters: Vec<_> = told.map(|(key, _, it)| (key.name(), it.durable)).chain(stored).collect();
-            let (mut topics, count) = (summarise(&filters), filters.len());
-            topics.extend(subscribed_channels(state).take(MAX_FILTERS).map(|name| (name.into(), true)));
+            let (topics, count) = (summarise(&filters), filters.len());
             let not_before = state.now.mono + (count / FILTERS_PER_MS) as u64;
             state.federation.publications.remote.summary =
                 Schedule { is_due: false, not_before, rosters: rosters.changes };
@@ -75,19 +74,10 @@ pub(crate) fn update(storage: &mut Storage, has_moved: bool) {
         }
     };
     let is_whole = are_all_there(state);
-    let closed = topics.keys().filter(|name| mode_change::is_closed(state, name)).cloned().collect();
-    if let Some(network) = &mut state.federation.routing.network {
-        network.set_summary(Summary { topics, own, closed, is_whole });
+    let closings = known_channels::count_for_leaves(storage);
+    if let Some(network) = &mut storage.state.federation.routing.network {
+        network.set_summary(Summary { topics, own, closings, is_whole });
     }
-}
-
-/// The defined channels here that have durable subscribers. A leaf needs their exact names to mark its backlog (INT-18).
-fn subscribed_channels(state: &State) -> impl Iterator<Item = &str> {
-    let local = &state.federation.publications.local;
-    local.durable_names().map(String::as_str).filter(|name| {
-        let channel = state.channels.get(&local.inward(name)).and_then(|key| state.store(*key));
-        channel.is_some_and(|it| channel_mode::may_be_open(state, it) && order::is_enabled(state))
-    })
 }
 
 /// Filters that cover these, each with whether it covers a durable one.

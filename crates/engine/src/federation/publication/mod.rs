@@ -10,6 +10,7 @@ pub(crate) mod custody;
 pub(crate) mod duplicates;
 pub(crate) mod forward;
 mod invariants;
+pub(crate) mod known_channels;
 pub(crate) mod late_subscribers;
 pub(crate) mod leaf_summary;
 pub(crate) mod mode_change;
@@ -55,6 +56,8 @@ pub(super) struct Publications {
     routed_by_neighbours: BTreeMap<Arc<str>, BrokerId>,
     /// The exchange of each defined channel at its last review.
     exchanges: BTreeMap<Arc<str>, channel_mode::Exchange>,
+    /// The progress of telling leaves about closed channels.
+    known_channels: known_channels::Progress,
     /// The joins that may have to wait for publications from before a change of their channel's mode.
     mode_changes: mode_change::Searches,
     /// Defined channels whose subscribers get nothing from linked brokers, as the log told.

@@ -11,7 +11,7 @@ use crate::command::ConnId;
 use crate::federation::peer::connection::Link;
 use crate::federation::publication::custody;
 use crate::federation::publication::custody::{AT_ONCE, Rescue};
-use crate::federation::publication::{late_subscribers, mode_change, rebuilt_broker};
+use crate::federation::publication::{late_subscribers, rebuilt_broker};
 use crate::ingest::arrive::Arrival;
 use crate::message::transit;
 use crate::state::State;
@@ -61,14 +61,10 @@ pub(crate) fn follow_own_filter(storage: &mut Storage, filter: &Arc<str>) {
     let federation = &storage.state.federation;
     let Some(network) = &federation.routing.network else { return };
     let summaries = network.wanting(&Key::Topic(Arc::clone(filter)));
-    let own = |hub| {
-        let own = summaries.iter().find(|it| it.broker == hub && it.wanted.covers_hub_subscription());
-        own.map(|it| it.wanted.can_receive)
-    };
+    let is_own = |hub| summaries.iter().any(|it| it.broker == hub && it.wanted.covers_hub_subscription());
     let hubs = federation.peers.by_peer().into_keys().filter(|hub| network.is_complete(*hub));
-    for (hub, can_receive) in hubs.map(|hub| (hub, own(hub))).collect::<Vec<_>>() {
-        set_own_filter(storage, hub, filter, can_receive.is_some());
-        mode_change::note_closed(storage, hub, filter, can_receive == Some(false));
+    for (hub, is_own) in hubs.map(|hub| (hub, is_own(hub))).collect::<Vec<_>>() {
+        set_own_filter(storage, hub, filter, is_own);
     }
 }
 

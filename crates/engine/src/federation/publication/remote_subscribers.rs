@@ -213,16 +213,18 @@ pub(crate) fn follow_topics(broker: &mut Broker) -> bool {
         let due = &mut federation.publications.remote.due;
         due.extend(told.chain(federation.publications.remote.wanted.keys()).cloned());
     }
-    let storage = &mut broker.storage;
     for _ in 0..FILTERS_PER_TURN {
-        let Some(filter) = storage.state.federation.publications.remote.due.pop_first() else { break };
-        if !roster::follow_rosters(storage, &filter) {
+        let Some(filter) = broker.storage.state.federation.publications.remote.due.pop_first() else { break };
+        let is_decided = roster::follow_rosters(broker, &filter);
+        let storage = &mut broker.storage;
+        if !is_decided {
             storage.state.federation.publications.remote.undecided.insert(Arc::clone(&filter));
         }
         Follower { storage, filter }.follow();
         storage.state.federation.publications.remote.summary.is_due = true;
         storage.work.end_long_step();
     }
+    let storage = &mut broker.storage;
     storage.store_widened_positions();
     tell_awaited(&mut storage.state);
     let distant = &mut storage.state.federation.publications.remote;

@@ -6,7 +6,7 @@ use crate::effect::{Effect, Step};
 use crate::federation::ownership::new_peers;
 use crate::federation::peer::connection::{Concern, Link};
 use crate::federation::peer::{Peers, activemq, connection};
-use crate::federation::publication::forward;
+use crate::federation::publication::{forward, known_channels};
 use crate::federation::routing::leaf;
 use crate::federation::routing::redaction;
 use crate::federation::routing::trace;
@@ -16,7 +16,7 @@ use crate::state::{LinkKey, State};
 use crate::storage::Storage;
 use bytes::Bytes;
 use postroad_model::id::BrokerId;
-use postroad_network::{Control, Key, Network};
+use postroad_network::{Control, Key, Network, Say};
 use postroad_record::Record;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -82,7 +82,9 @@ pub(crate) fn send_table(storage: &mut Storage) -> Option<bool> {
     for (peer, mut say) in said {
         if let Some(conn) = storage.state.federation.peers.conn_to(peer) {
             redaction::redact(&mut storage.state, peer, &mut say);
-            send_control(storage, Step(0), conn, &Control::Table(say));
+            let is_view = matches!(say, Say::View(_));
+            let after = if is_view { known_channels::step_for_views(&storage.state) } else { Step(0) };
+            send_control(storage, after, conn, &Control::Table(say));
         }
     }
     Some(has_more)

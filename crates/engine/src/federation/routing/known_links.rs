@@ -10,6 +10,7 @@ use crate::storage::Storage;
 use postroad_model::id::BrokerId;
 use postroad_network::{Key, LastState, LinkState, Network};
 use postroad_record::{Fact, KnownLink};
+use std::sync::Arc;
 
 /// The routes that the stored links give.
 #[derive(Debug, Default)]
@@ -79,6 +80,12 @@ pub(crate) fn forget_deleted(storage: &mut Storage) {
         }
     }
     record(storage, deleted);
+}
+
+/// Whether a broker has defined a link to another one.
+pub(crate) fn has_link(state: &State, from: BrokerId, to: BrokerId) -> bool {
+    let links = state.facts.known_links.range((from, Arc::default())..);
+    links.take_while(|((broker, _), _)| *broker == from).any(|(_, link)| link.to == to)
 }
 
 fn is_retired(state: &State, broker: BrokerId) -> bool {

@@ -12,6 +12,7 @@ use crate::federation::peer::connection::Link;
 use crate::federation::peer::retire;
 use crate::federation::peer::roster;
 use crate::federation::peer::roster::Roster;
+use crate::federation::publication::known_channels;
 use crate::federation::publication::order::floor;
 use crate::federation::publication::order::floor::Floor;
 use crate::federation::publication::rebuilt_hub;
@@ -29,7 +30,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 
-/// Bytes of filters in one message. JSON may take six times as many.
+/// Bytes of filters in one message. JSON may take six times as many, and each may be listed twice.
 const PIECE: usize = 64 * 1024;
 /// Bytes that one neighbour is told in a second.
 const PER_TICK: usize = 1024 * 1024;
@@ -67,6 +68,9 @@ pub(crate) struct Piece {
     /// From a leaf: those of the filters under which that hub had durable subscriptions of its own.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     own: BTreeSet<String>,
+    /// Those of the filters that name a channel there which takes publications.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    channels: BTreeSet<String>,
     /// A broker that is not retired has this name, or had it. The neighbour may not have heard of that one yet.
     name_lives: bool,
     /// Its former names. The neighbour may know it under one of them.
@@ -215,7 +219,9 @@ fn next_piece(storage: &mut Storage, conn: ConnId, id: BrokerId) -> Option<Piece
     let term = roster.term;
     let own =
         filters.iter().filter(|it| rebuilt_hub::is_own_filter(&storage.state, id, it)).cloned().collect();
-    Some(Piece { id, name, term, filters, own, name_lives, former, successor })
+    let is_channel = |filter: &&String| known_channels::is_open(&storage.state, id, &filter.as_str().into());
+    let channels = filters.iter().filter(is_channel).cloned().collect();
+    Some(Piece { id, name, term, filters, own, channels, name_lives, former, successor })
 }
 
 impl Word {
@@ -249,7 +255,7 @@ pub(super) fn hear_keeping(broker: &mut Broker, conn: ConnId, text: &str) {
 }
 
 fn hear_roster(broker: &mut Broker, conn: ConnId, piece: Piece) {
-    let Piece { id, name, term, filters, own, name_lives, former, successor } = piece;
+    let Piece { id, name, term, filters, own, channels, name_lives, former, successor } = piece;
     let state = &mut broker.storage.state;
     let is_others = id != BrokerId(state.broker_id) && check_broker_name(&name).is_ok();
     if !is_others
@@ -312,7 +318,9 @@ fn hear_roster(broker: &mut Broker, conn: ConnId, piece: Piece) {
         let federation = &mut broker.storage.state.federation;
         let heir = federation.heir_of(id).and_then(|heir| federation.peers.rosters.all.get(&heir));
         if heir.is_none_or(|heir| !heir.filters.contains(filter.as_str())) {
-            roster::keep_filter(&mut broker.storage, id, &filter);
+            if roster::keep_filter(&mut broker.storage, id, &filter) && channels.contains(&filter) {
+                known_channels::note_hearsay(&mut broker.storage, id, &filter.into());
+            }
             broker.storage.work.end_long_step();
         }
     }

@@ -8,6 +8,7 @@ use crate::broker::Broker;
 use crate::federation::publication::{custody, duplicates, mode_change, origin};
 use crate::federation::routing::interest;
 use crate::state::State;
+use crate::storage::Storage;
 use crate::topic::settings;
 use postroad_model::id::{BrokerId, EventId, Origin, StoreKey};
 use postroad_model::provenance::{Digest, OrderStamp, Previous, Provenance};
@@ -136,8 +137,8 @@ pub(crate) fn stamp_copy(
     if state.fanout.log != Some(source) {
         return copy.remove_order_stamp();
     }
-    if extra.interest_hops == 0 || extra.origin.is_none() {
-        // The event is published anew, and the numbers of an old stamp refer to its former origin.
+    if extra.interest_hops == 0 || extra.origin.is_none() || extra.provenance.leaf_stamp().is_some() {
+        // The event is published anew, and the numbers of an old stamp refer to its former origin. A leaf's stamp ends at its hub.
         copy.remove_order_stamp();
     }
     let stamps = &state.federation.publications.order.stamps;
@@ -183,10 +184,18 @@ pub(crate) fn keep_unstored(broker: &mut Broker, event: &StoredEvent) {
     });
     for (to, queue) in owed {
         let mut copy = copy.clone();
-        if let Some(extra) = &mut copy.extra {
-            mode_change::mark_copy(&broker.storage.state, to, Arc::make_mut(extra));
+        if let Some(marked) = &mut copy.extra {
+            mode_change::mark_copy(&broker.storage.state, to, extra, Arc::make_mut(marked));
         }
         custody::copy_publication(broker, &copy, queue, None);
+    }
+}
+
+/// Stamps a copy that no filter matches any more, so that it is kept until its broker has it.
+pub(crate) fn stamp_alone(storage: &mut Storage, copy: &mut Extra) {
+    if let (Some(origin), Some(log)) = (copy.origin, storage.state.fanout.log) {
+        let stamp = OrderStamp { entry: own_digest(&storage.state), sequence: storage.skip_id(log) };
+        copy.provenance.set_order_stamp(stamp, origin, &[]);
     }
 }
 
