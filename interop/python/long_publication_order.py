@@ -256,7 +256,9 @@ def test_a_leaf_keeps_its_order_at_a_new_hub_and_with_a_join_to_another_leaf(mak
             network.ledger.await_publications()
             network.kill("X")
             network.ledger.await_publications()
-            network.leader("X").api.must("POST", "links", "G", "resolve", query="?delivered=false")
+            # Messages are in doubt only if the line failed while some were in flight.
+            resolved = network.leader("X").api.call("POST", "links", "G", "resolve", query="?delivered=false")
+            assert resolved.status < 300 or resolved.code == "NOTHING_IN_DOUBT", resolved
             network.leader("X").api.must("DELETE", "links", "G")
             network.ledger.await_publications()
         assert not network.faults(["jms-H", "jms-Y", "mqtt-Y"])
