@@ -82,7 +82,7 @@ pub struct OrderStamp {
     pub sequence: u64,
 }
 
-/// What a leaf knew of the modes of channels when it queued a publication for a hub.
+/// The stamp of a leaf: its knowledge of the modes of channels when it queued a publication for a hub.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LeafStamp {
     /// That hub.
