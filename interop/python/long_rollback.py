@@ -5,7 +5,7 @@ import signal
 
 import pytest
 
-from harness import Cluster, eventually, proves
+from harness import Cluster, eventually, freeze, proves
 from harness.broker import BEFORE, BEFORE_VERSION, BINARY
 from harness.cluster import FAILOVER_S
 from test_cluster_upgrade import Producer
@@ -92,7 +92,7 @@ def test_a_backlog_keeps_its_order_on_a_static_route_while_the_sender_crashes(ma
     a.link(b, static=[{"kind": "queue", "match": "q"}], prefetch=10_000)
     with load(a) as producer:
         for _ in range(40):
-            b.process.send_signal(signal.SIGSTOP)
+            freeze(b.process)
             try:
                 eventually(lambda enough=producer.confirmed + 3: producer.confirmed >= enough)
                 a.kill()

@@ -10,7 +10,7 @@ import pytest
 from harness.broker import BINARY, ROOT
 from harness.guides import GUIDES, build_program
 from harness.machine import page_as_script, run_alone
-from harness.waiting import eventually
+from harness.waiting import eventually, freeze
 
 DOCS = ROOT / "docs"
 PAGES = sorted(page for page in DOCS.rglob("*.md") if page.parent.name != "reference")
@@ -76,7 +76,7 @@ def test_the_program_of_a_client_guide(open_broker, tmp_path, page, file, librar
     with (tmp_path / "printed").open("w") as output, subprocess.Popen(command, cwd=tmp_path, stdout=output) as program:
         try:
             eventually(printed, {"order 1", "hello"})
-            program.send_signal(signal.SIGSTOP)
+            freeze(program)
             open_broker.restart()
             published = open_broker.cli("publish", "news/us", "missed")
             assert published.returncode == 0, published.stderr

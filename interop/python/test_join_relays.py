@@ -6,7 +6,7 @@ import signal
 
 import pytest
 
-from harness import await_idle, eventually, proves
+from harness import await_idle, eventually, freeze, proves
 from harness.line import Line
 
 
@@ -23,7 +23,7 @@ def test_retiring_a_relay_sends_its_in_doubt_events_over_its_replacement(make_br
     sender = source.connect().sender("sales")
     sender.send(0, durable=True)
     await_idle(*chain)
-    relay.process.send_signal(signal.SIGSTOP)
+    freeze(relay.process)
     sender.send_all([1, 2, 3], durable=True)
     eventually(lambda: before.show("links", "R")["given"], 3)
     relay.kill()
@@ -48,7 +48,7 @@ def test_in_doubt_events_take_the_other_relay_and_arrive_once_and_in_order(make_
     sender = source.connect().sender("sales")
     sender.send(0, durable=True)
     await_idle(*brokers)
-    relay.process.send_signal(signal.SIGSTOP)
+    freeze(relay.process)
     sender.send_all([1, 2, 3], durable=True)
     eventually(lambda: source.show("links", "R")["given"], 3)
     source.api.must("PATCH", "links", "R", body={"enabled": False})

@@ -4,7 +4,7 @@ import signal
 
 import pytest
 
-from harness import await_idle, eventually, proves
+from harness import await_idle, eventually, freeze, proves
 
 
 @pytest.mark.parametrize("excess", [1, 3])
@@ -14,7 +14,7 @@ def test_only_messages_beyond_the_prefetch_leave_a_route_that_has_not_answered(m
         near.link(far, prefetch=20)
     receiver = consumer.connect().receiver("q")
     await_idle(*brokers)
-    consumer.process.send_signal(signal.SIGSTOP)
+    freeze(consumer.process)
     source.connect().sender("q").send_all(range(20 + excess), durable=True)
     eventually(lambda: source.show("links", "A")["forwarded_total"] >= excess)
     consumer.process.send_signal(signal.SIGCONT)

@@ -2,11 +2,10 @@
 
 import json
 import shutil
-import signal
 
 import pytest
 
-from harness import Cluster, await_idle, eventually, proves
+from harness import Cluster, await_idle, eventually, freeze, proves
 from harness.line import Line
 from harness.mqtt import Device
 
@@ -187,7 +186,7 @@ def test_the_consumer_at_a_silent_follower_is_replaced(make_broker):
     leader, follower = cluster.leader(), cluster.followers()[0]
     follower.connect().receiver("ledger", credit=10)
     standby = leader.connect().receiver("ledger", credit=10)
-    follower.process.send_signal(signal.SIGSTOP)
+    freeze(follower.process)
     try:
         leader.connect().sender("ledger").send("1", durable=True)
         assert standby.accept(1, 20) == ["1"]
@@ -367,7 +366,7 @@ def test_retire_reports_the_dead_letters_of_leaves_and_they_can_be_retried(make_
         sender.send("first", durable=True)
     assert receiver.accept(2) == ["first"] * 2
     await_idle(one, two, *leaves)
-    one.process.send_signal(signal.SIGSTOP)
+    freeze(one.process)
     for sender, bodies in zip(senders, ("ab", "cd"), strict=True):
         sender.send_all(bodies, durable=True)
     eventually(lambda: shop.api.must("GET", "links", "one")["given"], 4)

@@ -6,7 +6,7 @@ import time
 
 import pytest
 
-from harness import await_idle, eventually, proves
+from harness import await_idle, eventually, freeze, proves
 
 
 @pytest.fixture
@@ -101,7 +101,7 @@ def test_an_unreachable_broker_counts_only_if_it_could_hold_the_queue(line):
 
 def test_a_broker_that_hangs_delays_a_plain_purge_only_briefly(line):
     a, b, c = line
-    c.process.send_signal(signal.SIGSTOP)
+    freeze(c.process)
     try:
         began = time.monotonic()
         done = a.cli("queue", "purge", "jobs", "--all")
