@@ -89,7 +89,7 @@ pub(crate) fn talk(broker: &mut Broker) -> bool {
     }
     let unplanned = follow::review_due(broker, is_tick) || unplanned;
     stand_in::follow(&mut broker.storage);
-    known_channels::follow_hubs(&mut broker.storage);
+    known_channels::follow_hubs(broker);
     let more_topics = remote_subscribers::follow_topics(broker) || new_hub::copy_backlogs(broker);
     let has_moved = broker.state().federation.routing.topology != topology;
     if has_moved && broker.state().federation.peers.activemq.is_near {

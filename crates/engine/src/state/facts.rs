@@ -37,6 +37,7 @@ pub(crate) struct Facts {
     pub(crate) hub_filters: BTreeSet<(BrokerId, String)>,
     pub(crate) known_channels: TrackedMap<(Arc<str>, BrokerId), KnownChannel>,
     pub(crate) closings: BTreeMap<BrokerId, u64>,
+    pub(crate) outdated_hubs: BTreeSet<BrokerId>,
     pub(crate) routing_peers: BTreeSet<(String, BrokerId)>,
     pub(crate) new_hubs: BTreeSet<String>,
     pub(crate) delegation: Option<Delegation>,
@@ -87,6 +88,7 @@ impl Storage {
                 put_tracked(&mut facts.known_channels, (name.into(), broker), channel);
             }
             Fact::Closings { hub, count } => put(&mut facts.closings, hub, count),
+            Fact::OutdatedHub { hub, holds } => include(&mut facts.outdated_hubs, hub, holds),
             Fact::RoutedByPeer { channel, peer, holds } => {
                 include(&mut facts.routing_peers, (channel, peer), holds);
             }
@@ -176,6 +178,7 @@ impl Facts {
             hub_filters: _,
             known_channels: _,
             closings: _,
+            outdated_hubs: _,
             routing_peers: _,
             new_hubs: _,
             delegation: _,
@@ -234,6 +237,9 @@ impl Facts {
         for (&hub, &count) in &self.closings {
             visit(Fact::Closings { hub, count: Some(count) });
         }
+        for &hub in &self.outdated_hubs {
+            visit(Fact::OutdatedHub { hub, holds: true });
+        }
         for (channel, peer) in &self.routing_peers {
             visit(Fact::RoutedByPeer { channel: channel.clone(), peer: *peer, holds: true });
         }
@@ -279,6 +285,7 @@ fn survives_salvage(state: &State, fact: &Fact, lost_state: bool) -> bool {
         | Fact::HubFilter { .. }
         | Fact::KnownChannel { .. }
         | Fact::Closings { .. }
+        | Fact::OutdatedHub { .. }
         | Fact::RoutedByPeer { .. }
         | Fact::NewHub { .. }
         | Fact::HomeResolved { .. }

@@ -3,7 +3,10 @@
 use super::meaning::play;
 use super::network::Network;
 use super::rerouting::stop;
-use postroad_model::definition::LinkSettings;
+use super::script::continue_with;
+use crate::admin::Request;
+use crate::store::role::KEPT_QUEUE;
+use postroad_model::definition::{LinkSettings, Noun};
 use postroad_testkit::proves;
 
 const LEAF: usize = 3;
@@ -127,12 +130,8 @@ fn the_copies_for_an_offline_hub_do_not_open_a_channel_whose_closing_the_other_h
 fn a_second_copy_does_not_reach_a_younger_named_object() {
     let mut net = network(true);
     play(&mut net, "b: consume W topic://t/# durable=W\npass 5");
-    net.barred = Some([0, LEAF]);
-    net.cut_at(&[0, LEAF]);
-    play(
-        &mut net,
-        "pass 3\nd: publish topic://t 1\npass 5\nc: channel t; object t::S; consume S t::S\npass 5",
-    );
+    cut_off_hub(&mut net, 0);
+    play(&mut net, "d: publish topic://t 1\npass 5\nc: channel t; object t::S; consume S t::S\npass 5");
     play(&mut net, "d: publish topic://t 2\npass 5\nc: channel t can_receive=true\npass 5");
     net.barred = None;
     play(&mut net, "pass 20\nc: got S = 2");
@@ -180,4 +179,141 @@ fn leaves_hear_of_closings_once_a_second_and_only_of_durable_ones() {
     assert_eq!(told(&net), 1);
     play(&mut net, "pass 3");
     assert_eq!(told(&net), 3);
+}
+
+/// So many subscriptions that a publication to `t` has to wait for its turn in `$topics`.
+fn crowd() -> String {
+    (0..40).map(|n| format!("consume W{n} topic://t/# durable=W credit=0")).collect::<Vec<_>>().join("; ")
+}
+
+/// Cuts the leaf's link to a hub until `net.barred` is reset.
+fn cut_off_hub(net: &mut Network, hub: usize) {
+    net.barred = Some([hub, LEAF]);
+    net.cut_at(&[hub, LEAF]);
+    play(net, "pass 3");
+}
+
+#[test]
+fn a_leaf_that_has_heard_of_a_closing_remembers_it_through_a_restart_and_without_any_hub() {
+    for (restart, loses_both) in [("restart", false), ("restart checkpoint", false), ("wait 0", true)] {
+        let mut net = network(true);
+        play(&mut net, "c: channel t; object t::S; consume S t::S credit=99\npass 5");
+        stop(&mut net, 0);
+        play(&mut net, "d: publish topic://t 1\npass 5\nc: channel t can_receive=true\npass 9");
+        play(&mut net, &format!("d: {restart}"));
+        net.cut_at(&[LEAF]);
+        play(&mut net, "pass 5");
+        if loses_both {
+            cut_off_hub(&mut net, 1);
+        }
+        play(&mut net, "d: publish topic://t 2\npass 3");
+        (net.down, net.barred) = (None, None);
+        play(&mut net, "pass 20\nc: got S = 1");
+    }
+}
+
+#[test]
+fn an_unrelated_closing_does_not_let_both_hubs_decline_a_publication() {
+    let mut net = network(true);
+    play(&mut net, "a: channel t; object t::S; consume S t::S credit=99; channel u; object u::S");
+    play(&mut net, "a: consume W topic://t/# durable=W\npass 5");
+    cut_off_hub(&mut net, 0);
+    play(&mut net, "a: channel u can_receive=true\npass 5\nb: sync off\nd: publish topic://t 1");
+    net.down = Some(1);
+    net.crash(1);
+    net.cut_at(&[1]);
+    play(&mut net, "a: channel t can_receive=true\npass 3");
+    net.barred = None;
+    play(&mut net, "pass 9");
+    net.down = None;
+    play(&mut net, "b: sync on\npass 20\na: got S = 1");
+}
+
+#[test]
+fn a_leaf_forgets_the_count_of_a_hub_whose_link_is_deleted() {
+    let mut net = network(true);
+    play(&mut net, "pass 5");
+    assert_eq!(net.brokers[LEAF].engine.state().facts.closings.len(), 2);
+    stop(&mut net, 0);
+    net.brokers[LEAF].ask(Request::DeleteDefinition { noun: Noun::Link, name: "a".into() }).unwrap();
+    play(&mut net, "pass 3");
+    assert_eq!(net.brokers[LEAF].engine.state().facts.closings.len(), 1);
+}
+
+#[test]
+fn later_publications_do_not_overtake_the_backlog_when_the_channel_opens_again() {
+    let mut net = network(false);
+    play(
+        &mut net,
+        "c: channel t; object t::S; consume S t::S credit=99; channel copy\nb: channel copy\npass 5",
+    );
+    stop(&mut net, LEAF);
+    play(&mut net, "d: publish topic://t 1\nc: join t->copy@b\npass 5");
+    net.down = None;
+    let is_kept = |net: &Network| {
+        let state = net.brokers[0].engine.state();
+        state
+            .queues
+            .iter()
+            .any(|(name, key)| name.starts_with(KEPT_QUEUE) && !state.stores[*key].log.is_empty())
+    };
+    assert!((0..300).any(|_| {
+        net.wait(100);
+        net.settle();
+        is_kept(&net)
+    }));
+    play(&mut net, "c: delete t->copy@b\nd: publish topic://t 2\npass 20\nc: got S = 1 2");
+}
+
+#[test]
+fn the_committed_backlog_waits_for_room_in_a_full_channel() {
+    for at in ['a', 'c'] {
+        let mut net = network(false);
+        let settings = "capacity=10 honour_capacity=true";
+        play(&mut net, &format!("{at}: channel t {settings}; object t::S\npass 5"));
+        stop(&mut net, LEAF);
+        play(&mut net, "d: begin T by=P; publish topic://t 1..30 txn=T by=P; commit T");
+        play(&mut net, "d: begin U by=P; publish topic://t undone txn=U by=P; rollback U");
+        play(&mut net, &format!("{at}: channel t {settings} can_receive=true\npass 5"));
+        net.down = None;
+        play(&mut net, &format!("pass 9\n{at}: stored t = 1..10; channel t capacity=99 can_receive=true"));
+        play(&mut net, &format!("pass 40\n{at}: consume S t::S; got S = 1..30"));
+    }
+}
+
+#[test]
+fn a_change_at_the_publishers_broker_does_not_lose_the_publications_that_wait_behind_a_burst() {
+    for (from, at, index) in [('a', 'b', 0), ('d', 'a', LEAF)] {
+        let mut net = network(false);
+        play(&mut net, &format!("{from}: channel t; {}\n{at}: channel t; object t::S\npass 5", crowd()));
+        net.barred = Some([index, usize::from(at == 'b')]);
+        net.cut_at(&[index, usize::from(at == 'b')]);
+        net.brokers[index].runs_tasks = false;
+        play(&mut net, &format!("{from}: publish t 1..300; channel t can_send=true"));
+        net.brokers[index].runs_tasks = true;
+        play(&mut net, &format!("{at}: channel t can_receive=true\npass 3"));
+        net.barred = None;
+        play(&mut net, &format!("pass 30\n{at}: consume S t::S; got S = 1..300"));
+    }
+}
+
+#[test]
+fn a_closing_does_not_lose_the_publications_that_wait_behind_a_burst() {
+    for (from, index) in [('a', 0), ('d', LEAF)] {
+        let mut net = network(false);
+        play(&mut net, &format!("{from}: {}\nc: channel t; object t::S\npass 5", crowd()));
+        // The publisher's broker gets the news, and accepts the publications before it acts on that.
+        net.brokers[index].runs_tasks = false;
+        continue_with(&mut net.brokers[2], "channel t can_receive=true");
+        for _ in 0..20 {
+            for other in (0..net.brokers.len()).filter(|it| *it != index) {
+                net.brokers[other].run();
+                net.carry_out(other);
+            }
+            (0..net.lines() * 2).for_each(|end| _ = net.read(end / 2, end % 2, usize::MAX));
+        }
+        continue_with(&mut net.brokers[index], "publish topic://t 1..300");
+        net.brokers[index].runs_tasks = true;
+        play(&mut net, "pass 20\nc: consume S t::S; got S = 1..300");
+    }
 }

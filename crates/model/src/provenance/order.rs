@@ -87,7 +87,7 @@ pub struct OrderStamp {
 pub struct LeafStamp {
     /// That hub.
     pub hub: Digest,
-    /// How often a channel had left the topic mode, by that hub's count. `None` if another hub has told the leaf of later closings.
+    /// How often a channel had left the topic mode, by that hub's count. `None` if another hub has told the leaf of later closings, and does not want the topic.
     pub closings: Option<u64>,
     /// Whether a join or an interest setting at the leaf routed the topic's channel.
     pub is_routed: bool,

@@ -75,6 +75,7 @@ impl RawFact {
                 Fact::KnownChannel { broker, name, channel: self.parse(from_json)? }
             }
             ("~closings", id) => Fact::Closings { hub: broker_id(id)?, count: self.parse(from_json)? },
+            ("~outdated", id) => Fact::OutdatedHub { hub: broker_id(id)?, holds },
             ("~routed", both) => {
                 of_broker(both).map(|(peer, channel)| Fact::RoutedByPeer { channel, peer, holds })?
             }
@@ -176,6 +177,7 @@ impl From<Fact> for RawFact {
             Fact::Closings { hub, count } => {
                 Self::new("~closings", hub.to_string(), count.as_ref().map(to_json))
             }
+            Fact::OutdatedHub { hub, holds } => Self::new("~outdated", hub.to_string(), flag(holds)),
             Fact::RoutedByPeer { channel, peer, holds } => {
                 Self::new("~routed", format!("{peer} {channel}"), flag(holds))
             }

@@ -99,6 +99,13 @@ pub enum Fact {
         /// The count.
         count: Option<u64>,
     },
+    /// At a leaf: another hub has told of a closing since this one went offline, so its count is outdated.
+    OutdatedHub {
+        /// The offline hub.
+        hub: BrokerId,
+        /// Whether the fact holds.
+        holds: bool,
+    },
     /// A peer has a remote join or an interest setting for a channel, which holds while that peer is offline (INT-18).
     RoutedByPeer {
         /// The channel.

@@ -27,7 +27,7 @@ macro_rules! names {
 names! {
     Configured, Compatibility, ClockSteps, FileUsers, Disowned, Resends, RefusedPeer, Replaced, Rebuilt, Backfilled,
     HubFilter, Delegation, HomeResolved, MqiAttributes, Advertised, Instances, Delayed, UserIdentity, Leftover, Missed,
-    TemporaryQueue, Suspended, KnownLink, KnownChannel, Closings, RoutedByPeer, NewHub
+    TemporaryQueue, Suspended, KnownLink, KnownChannel, Closings, OutdatedHub, RoutedByPeer, NewHub
 }
 
 fn queue(name: &str, json: &str) -> Fact {
@@ -144,6 +144,7 @@ fn samples() -> Vec<Fact> {
         known_channel(hub, "news", crate::KnownChannel::Open),
         known_channel(hub, "jobs", crate::KnownChannel::Closed(3)),
         Fact::Closings { hub, count: Some(3) },
+        Fact::OutdatedHub { hub, holds: true },
         Fact::RoutedByPeer { channel: "news".into(), peer: hub, holds: true },
         Fact::NewHub { name: "hub".into(), holds: true },
     ]

@@ -217,6 +217,12 @@ pub(crate) fn routed_entry(state: &State, name: &str) -> Option<Wanted> {
     (may_be_open(state, channel) && is_routed_here(state, channel)).then_some(entry)
 }
 
+/// Whether the last [`review`] has found a channel routed here. Before the first one, whether it is.
+pub(crate) fn is_reviewed_as_routed(state: &State, name: &str) -> bool {
+    let exchange = state.federation.publications.exchanges.get(name);
+    exchange.map_or_else(|| routed_entry(state, name).is_some(), |it| !it.feeds_peers)
+}
+
 /// Whether an entry of a neighbour is a [`routed_entry`], and no interest.
 pub(crate) fn is_routed_entry(state: &State, name: &str, entry: &Wanted) -> bool {
     entry.consumers == 0 && !entry.can_receive && !channel_switches::is_in_zone(state, name)

@@ -226,7 +226,28 @@ pub(crate) fn catch_up(broker: &mut Broker, join: JoinKey) -> bool {
 /// Copies all publications that have yet to be kept for a broker.
 pub(crate) fn catch_up_for(here: &mut Broker, broker: BrokerId) {
     if let Some(join) = topic_join(here.state(), &kept_queue(broker)).map(|join| join.key) {
-        while catch_up(here, join) {}
+        catch_up_wholly(here, join);
+    }
+}
+
+/// At a leaf: copies all publications that have yet to be queued for its hubs.
+pub(crate) fn catch_up_for_hubs(here: &mut Broker) {
+    let state = here.state();
+    let log = state.fanout.log.filter(|_| state.federation.is_leaf()).and_then(|log| state.store(log));
+    for join in log.into_iter().flat_map(|log| log.joins_out.iter().copied()).collect::<Vec<_>>() {
+        catch_up_wholly(here, join);
+    }
+}
+
+/// Runs a join to the end of `$topics`, also past the events that still wait for their turn there.
+fn catch_up_wholly(here: &mut Broker, key: JoinKey) {
+    let state = &here.storage.state;
+    let Some(join) = state.joins.get(&key) else { return };
+    let (reader, next) = (join.reader, state.join_position(key));
+    if state.stores[join.source].log.first_from(next).is_some() {
+        here.storage.look_later(reader, next);
+        here.storage.work.end_long_step();
+        while catch_up(here, key) {}
     }
 }
 

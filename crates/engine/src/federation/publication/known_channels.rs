@@ -5,13 +5,13 @@
 
 use crate::broker::Broker;
 use crate::effect::Step;
+use crate::federation::publication::order::stamps;
 use crate::federation::publication::{channel_mode, custody, order};
 use crate::state::State;
 use crate::storage::Storage;
 use postroad_model::id::BrokerId;
-use postroad_network::Network;
 use postroad_record::{Fact, KnownChannel};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// A hub remembers at least so many of the latest closings.
@@ -27,10 +27,8 @@ pub(super) struct Progress {
     told: Option<u64>,
     /// The monotonic time before which that stays.
     not_before: u64,
-    /// The step that has stored the latest closing.
+    /// The step that has stored the latest count.
     step: Option<Step>,
-    /// At a leaf: the offline hubs whose counts are older than a closing that another hub has told.
-    outdated: BTreeSet<BrokerId>,
 }
 
 /// Whether a channel here has this name in the network, and takes publications for named objects.
@@ -51,11 +49,13 @@ pub(crate) fn is_open(state: &State, broker: BrokerId, name: &Arc<str>) -> bool 
     get(state, broker, name) == Some(KnownChannel::Open)
 }
 
-/// The brokers at which a channel of this name has closed.
-pub(super) fn closed_at<'s>(state: &'s State, name: &Arc<str>) -> impl Iterator<Item = BrokerId> + use<'s> {
+/// The channels of this name, by their brokers.
+pub(super) fn named<'s>(
+    state: &'s State,
+    name: &Arc<str>,
+) -> impl Iterator<Item = (BrokerId, KnownChannel)> + use<'s> {
     let [first, last] = [0, u8::MAX].map(|byte| (Arc::clone(name), BrokerId([byte; 16])));
-    let known = state.facts.known_channels.range(first..=last);
-    known.filter(|(_, channel)| **channel != KnownChannel::Open).map(|((_, broker), _)| *broker)
+    state.facts.known_channels.range(first..=last).map(|((_, broker), channel)| (*broker, *channel))
 }
 
 /// Stores whether a broker's channel is open. That must hold while the broker is unreachable.
@@ -74,11 +74,13 @@ pub(crate) fn note(storage: &mut Storage, broker: BrokerId, name: &Arc<str>, is_
 pub(crate) fn follow(here: &mut Broker, broker: BrokerId, name: &Arc<str>, is_now_open: bool) {
     if !is_now_open && is_open(here.state(), broker, name) {
         custody::catch_up_for(here, broker);
+    } else if is_now_open && matches!(get(here.state(), broker, name), Some(KnownChannel::Closed(_))) {
+        stamps::follow_stamped_alone(&mut here.storage.state, broker);
     }
     note(&mut here.storage, broker, name, is_now_open);
 }
 
-/// A neighbour reports an open channel of an offline broker. It may have missed a closing that is known here.
+/// A neighbour reports an open channel of an offline broker. It may have missed a closing that this hub has numbered.
 pub(crate) fn note_hearsay(storage: &mut Storage, broker: BrokerId, name: &Arc<str>) {
     if get(&storage.state, broker, name).is_none() {
         note(storage, broker, name, true);
@@ -112,7 +114,7 @@ pub(super) fn closings_of(state: &State, hub: BrokerId) -> Option<u64> {
 pub(super) fn count_for_leaves(storage: &mut Storage) -> Option<u64> {
     let hub = order::is_enabled(&storage.state).then_some(BrokerId(storage.state.broker_id))?;
     let count = closings_of(&storage.state, hub).unwrap_or_else(|| {
-        storage.record_fact(Fact::Closings { hub, count: Some(0) });
+        store_count(storage, hub, 0);
         0
     });
     let (progress, now) = (&mut storage.state.federation.publications.known_channels, storage.state.now.mono);
@@ -128,11 +130,15 @@ pub(crate) fn step_for_views(state: &State) -> Step {
     state.federation.publications.known_channels.step.unwrap_or(Step(0))
 }
 
+fn store_count(storage: &mut Storage, hub: BrokerId, count: u64) {
+    storage.record_fact(Fact::Closings { hub, count: Some(count) });
+    storage.state.federation.publications.known_channels.step = Some(storage.work.latest_step());
+}
+
 fn next_closing(storage: &mut Storage) -> Option<u64> {
     let hub = BrokerId(storage.state.broker_id);
     let number = closings_of(&storage.state, hub)? + 1;
-    storage.record_fact(Fact::Closings { hub, count: Some(number) });
-    storage.state.federation.publications.known_channels.step = Some(storage.work.latest_step());
+    store_count(storage, hub, number);
     storage.state.federation.publications.remote.summary.is_due = true;
     if number > MAX_CLOSINGS && number.is_multiple_of(MAX_CLOSINGS / 20) {
         forget_closings(storage, number - MAX_CLOSINGS);
@@ -148,25 +154,50 @@ fn forget_closings(storage: &mut Storage, last: u64) {
     }
 }
 
-/// At a leaf: stores the counts that its connected hubs have sent.
-pub(crate) fn follow_hubs(storage: &mut Storage) {
-    let network = storage.state.federation.routing.network.iter();
-    let counts: BTreeMap<BrokerId, Option<u64>> = network.flat_map(Network::closings_of_hubs).collect();
-    for (&hub, &count) in &counts {
-        let State { facts, federation, .. } = &mut storage.state;
-        let (before, outdated) =
-            (facts.closings.get(&hub).copied(), &mut federation.publications.known_channels.outdated);
-        outdated.remove(&hub);
+/// At a leaf: stores the counts that its connected hubs have sent, and forgets those of former hubs.
+pub(crate) fn follow_hubs(here: &mut Broker) {
+    let federation = &here.state().federation;
+    let Some(network) = federation.routing.network.as_ref().filter(|it| it.is_leaf()) else { return };
+    let counts: BTreeMap<BrokerId, Option<u64>> = network.closings_of_hubs().collect();
+    let offline: Vec<BrokerId> =
+        here.state().facts.closings.keys().copied().filter(|hub| !counts.contains_key(hub)).collect();
+    for (hub, count) in counts {
+        let before = closings_of(here.state(), hub);
         if before != count {
-            outdated.extend(
-                facts.closings.keys().filter(|other| before.is_some() && !counts.contains_key(other)),
-            );
-            storage.record_fact(Fact::Closings { hub, count });
+            // The publications that are already accepted get the former count.
+            custody::catch_up_for_hubs(here);
+            here.storage.record_fact(Fact::Closings { hub, count });
+            for &other in offline.iter().filter(|_| before.is_some()) {
+                set_outdated(&mut here.storage, other, true);
+            }
+        }
+        set_outdated(&mut here.storage, hub, false);
+    }
+    for hub in offline {
+        if !hubs(here.state()).any(|(_, id)| id == hub) {
+            here.storage.record_fact(Fact::Closings { hub, count: None });
+            set_outdated(&mut here.storage, hub, false);
         }
     }
 }
 
+/// At a leaf: the names and ids of its hubs, also while they are offline.
+pub(super) fn hubs(state: &State) -> impl Iterator<Item = (&str, BrokerId)> {
+    let links = state.federation.is_leaf().then_some(&state.federation.peers.links);
+    links
+        .into_iter()
+        .flat_map(|it| it.values())
+        .filter_map(|link| link.met.as_ref())
+        .map(|(name, id)| (&**name, *id))
+}
+
 /// At a leaf: whether another hub has told of a closing since this one went offline.
 pub(super) fn is_outdated(state: &State, hub: BrokerId) -> bool {
-    state.federation.publications.known_channels.outdated.contains(&hub)
+    state.facts.outdated_hubs.contains(&hub)
+}
+
+fn set_outdated(storage: &mut Storage, hub: BrokerId, holds: bool) {
+    if is_outdated(&storage.state, hub) != holds {
+        storage.record_fact(Fact::OutdatedHub { hub, holds });
+    }
 }

@@ -8,7 +8,6 @@
 use crate::broker::Broker;
 use crate::channel::switch_off::Switch;
 use crate::federation::flow::joins;
-use crate::federation::peer::connection::Link;
 use crate::federation::publication::order::stamps;
 use crate::federation::publication::{channel_mode, custody, forward, known_channels, order, origin};
 use crate::federation::routing::known_links;
@@ -41,29 +40,29 @@ pub(crate) fn mark_join_copy(state: &State, join: JoinKey, event: &StoredEvent, 
     } else if let Some(hub) = join.interested.as_deref().and_then(|name| hub_named(state, name))
         && let Some(closings) = known_channels::closings_of(state, hub).filter(|_| order::is_enabled(state))
     {
-        let is_left_to_others = known_channels::is_outdated(state, hub) && is_open_to_any_hub(state, topic);
-        let closings = (!is_left_to_others).then_some(closings);
+        let is_unwanted =
+            known_channels::is_outdated(state, hub) && is_declined_by_current_hubs(state, topic);
+        let closings = (!is_unwanted).then_some(closings);
         let stamp = LeafStamp { hub: Digest::of_broker(hub), closings, is_routed: is_routed(state, topic) };
         copy.provenance.set_leaf_stamp(stamp);
     }
 }
 
-/// At a leaf: whether the link to a connected hub lets a topic pass.
-fn is_open_to_any_hub(state: &State, topic: &str) -> bool {
+/// At a leaf: whether a hub with a current count could get a topic, and none of those wants it.
+fn is_declined_by_current_hubs(state: &State, topic: &str) -> bool {
     let topic = state.federation.publications.local.inward(topic);
-    let connected = state.federation.peers.links.values().filter(|link| link.conn.is_some());
-    connected.filter_map(Link::neighbour_name).any(|hub| forward::lets_topic_pass(state, hub, &topic))
+    let current = known_channels::hubs(state).filter(|(_, id)| !known_channels::is_outdated(state, *id));
+    let mut open = current.filter(|(hub, _)| forward::lets_topic_pass(state, hub, &topic)).peekable();
+    open.peek().is_some() && !open.any(|(hub, _)| forward::is_sent_to(state, hub, &topic))
 }
 
-/// At a leaf: the id of a hub, also while it is offline.
 fn hub_named(state: &State, name: &str) -> Option<BrokerId> {
-    let links = state.federation.is_leaf().then_some(&state.federation.peers.links)?;
-    links.values().filter_map(|link| link.met.as_ref()).find(|(met, _)| met == name).map(|(_, id)| *id)
+    known_channels::hubs(state).find(|(hub, _)| *hub == name).map(|(_, id)| id)
 }
 
 /// Whether the channel of a topic is routed here. That has closed those of the neighbours, even if they do not know it yet.
 fn is_routed(state: &State, topic: &str) -> bool {
-    channel_mode::routed_entry(state, &state.federation.publications.local.inward(topic)).is_some()
+    channel_mode::is_reviewed_as_routed(state, &state.federation.publications.local.inward(topic))
 }
 
 /// Marks the copy of a publication that is kept for a broker, if that one's channel is owed it.
@@ -126,7 +125,8 @@ pub(crate) fn keep_for_closed(broker: &mut Broker, event: &StoredEvent) {
     let state = &broker.storage.state;
     let Some((extra, topic)) = event.extra.as_deref().zip(topic_of(event)) else { return };
     let topic = origin::onward_topic(state, topic, extra);
-    let owed = known_channels::closed_at(state, &topic).filter(|&to| {
+    let closed = known_channels::named(state, &topic).filter(|(_, it)| *it != KnownChannel::Open);
+    let owed = closed.map(|(to, _)| to).filter(|&to| {
         to != BrokerId(state.broker_id)
             && state.federation.peers.rosters.all.get(&to).is_some_and(|it| !it.is_retired())
             && custody::enters_here(state, extra, to)
@@ -142,8 +142,34 @@ pub(crate) fn keep_for_closed(broker: &mut Broker, event: &StoredEvent) {
             let queue = custody::open_kept_queue(&mut broker.storage, to);
             custody::copy_publication(broker, &with_extra(event, copy), queue, None);
         }
-        broker.storage.state.federation.publications.mode_changes.0.clear();
+        let channel = broker.state().federation.publications.local.inward(&topic);
+        search_again(&mut broker.storage.state, &channel);
     }
+}
+
+/// Makes the joins of a channel look again for publications that they must not overtake.
+fn search_again(state: &mut State, channel: &str) {
+    if let Some(key) = state.channels.get(channel) {
+        for join in &state.stores[*key].joins_out {
+            state.federation.publications.mode_changes.0.remove(join);
+        }
+    }
+}
+
+/// Comes before the review of a channel. If that finds it newly routed, the publications from before are copied with their marks first.
+pub(crate) fn before_review(broker: &mut Broker, channel: &str) {
+    let state = broker.state();
+    if channel_mode::is_reviewed_as_routed(state, channel)
+        || channel_mode::routed_entry(state, channel).is_none()
+    {
+        return;
+    }
+    let known = known_channels::named(state, &state.federation.publications.local.outward(channel));
+    for (to, _) in known.collect::<Vec<_>>() {
+        custody::catch_up_for(broker, to);
+    }
+    custody::catch_up_for_hubs(broker);
+    search_again(&mut broker.storage.state, channel);
 }
 
 fn with_extra(event: &StoredEvent, extra: Extra) -> StoredEvent {

@@ -10,7 +10,7 @@ use crate::channel::switch_off::Switch;
 use crate::federation::Federation;
 use crate::federation::flow::joins;
 use crate::federation::peer::connection::Link;
-use crate::federation::publication::{channel_mode, forward, order};
+use crate::federation::publication::{channel_mode, forward, mode_change, order};
 use crate::federation::routing::channel_switches;
 use crate::join;
 use crate::join::lifecycle::Lifecycle;
@@ -225,6 +225,7 @@ pub(crate) fn follow_interest(broker: &mut Broker) -> bool {
             return false;
         };
         broker.storage.state.federation.routing.interest.changes += 1;
+        mode_change::before_review(broker, &name);
         channel_mode::review(&mut broker.storage, &name);
         let state = &broker.storage.state;
         let subscribed =

@@ -199,6 +199,17 @@ pub(crate) fn stamp_alone(storage: &mut Storage, copy: &mut Extra) {
     }
 }
 
+/// Such copies are nobody's predecessors. So while a broker has some waiting, the next publications must ask for the floor.
+pub(crate) fn follow_stamped_alone(state: &mut State, broker: BrokerId) {
+    let queue = state.queues.get(crate::store::role::kept_queue(broker).as_str());
+    if let Some(log) =
+        state.fanout.log.filter(|_| queue.is_some_and(|key| !state.stores[*key].log.is_empty()))
+    {
+        let next = state.stores[log].next_id;
+        state.federation.publications.order.stamps.forget_latest(next);
+    }
+}
+
 /// As [`keep_unstored`], for any publication that has arrived again.
 pub(crate) fn note_duplicate(broker: &mut Broker, event: &StoredEvent) {
     let state = &broker.storage.state;
