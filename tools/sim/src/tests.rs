@@ -458,6 +458,12 @@ fn a_chain_of_joins_from_leaf_to_leaf_keeps_the_order() {
     passes(network::run_order, Plan { operations: 260, ..of_seed(13_100_002, PLAN) });
 }
 
+/// A hub dropped a leaf's overtaken publication, and then published the copy of the leaf's join ahead of the leaf's other topics.
+#[test]
+fn the_join_of_a_leaf_does_not_publish_an_overtaken_publication_again() {
+    passes(network::run_order, Plan { operations: 400, ..of_seed(13_301_693, PLAN) });
+}
+
 /// A relay answered in the place of a neighbour whose entries had just arrived, so the entry broker gave up its copies.
 #[test]
 fn a_relay_does_not_take_a_new_neighbour_for_an_old_release() {

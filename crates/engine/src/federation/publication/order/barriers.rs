@@ -183,3 +183,15 @@ pub(super) fn released(mut event: StoredEvent) -> StoredEvent {
     }
     event
 }
+
+/// Keeps the copy of a leaf's join from other brokers, if the hub has dropped its publication as overtaken (`duplicates`). That is kept
+/// for them in the leaf's order. The join's copy would begin an order of its own, and overtake the leaf's other topics.
+pub(super) fn local_if_overtaken(state: &State, log: StoreKey, mut event: StoredEvent) -> StoredEvent {
+    let is_of_leaf = barrier_of(&event).is_some_and(|it| it.kind == BarrierKind::LeafToHub);
+    if let Some(extra) = event.extra.as_mut().filter(|_| is_of_leaf)
+        && extra.origin.is_some_and(|origin| state.stores[log].origins.has_later(origin))
+    {
+        Arc::make_mut(extra).is_local = true;
+    }
+    event
+}

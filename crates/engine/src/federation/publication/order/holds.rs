@@ -382,7 +382,10 @@ fn release_first(broker: &mut Broker, queue: StoreKey, hold: &mut Hold) -> Optio
         if !is_due || !broker.load_or_wait(queue, id, Task::Talk) {
             return None;
         }
-        let event = if channel.is_some() { barriers::released(event) } else { event };
+        let event = match channel {
+            Some(_) => barriers::released(event),
+            None => barriers::local_if_overtaken(&broker.storage.state, log, event),
+        };
         // A join's event goes with its deleted channel. In `$topics`, its repetition would make this the publication's entry broker.
         let is_dropped = channel == Some(None) || (is_taken && store == log && barrier_of(&event).is_some());
         if !is_dropped && publish(broker, (log, store), &event, &mut hold.channel_wait).is_none() {
