@@ -181,7 +181,7 @@ fn leaves_hear_of_closings_once_a_second_and_only_of_durable_ones() {
     assert_eq!(told(&net), 3);
 }
 
-/// So many subscriptions that a publication to `t` has to wait for its turn in `$topics`.
+/// A script with enough subscriptions that a publication to `t` has to wait for its turn in `$topics`.
 fn crowd() -> String {
     (0..40).map(|n| format!("consume W{n} topic://t/# durable=W credit=0")).collect::<Vec<_>>().join("; ")
 }
