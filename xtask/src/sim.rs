@@ -20,6 +20,7 @@ pub(crate) const LONG: &[(&str, &str)] = &[
     ("sim narrow three", "--three --narrow --operations 600 --runs 200"),
     ("sim narrow branches", "--branches --narrow --operations 300 --runs 60"),
     ("sim order", "--order --operations 400 --runs 300"),
+    ("sim narrow order", "--order --narrow --operations 400 --runs 60"),
     ("sim cluster 1/2", "--cluster --runs 250"),
     ("sim cluster 2/2", "--cluster --seed 251 --runs 250"),
     ("sim sites", "--sites --runs 600"),

@@ -107,7 +107,13 @@ fn define_joins(network: &mut Network, pairs: &[(usize, usize)], rarity: u64) {
         if network.random.one_in(rarity) {
             let destination = format!("{JOINED}@{}", NAMES[to]);
             network.note(|| format!("{} joins {JOINED} to {destination}", NAMES[from]));
-            let settings = JoinSettings { source: JOINED.into(), destination, ..JoinSettings::default() };
+            // Narrow lines are not up yet.
+            let settings = JoinSettings {
+                source: JOINED.into(),
+                destination,
+                allow_missing: true,
+                ..JoinSettings::default()
+            };
             network.nodes[from].push(Input::Admin(Box::new(Request::CreateJoin { name: None, settings })));
         }
     }
