@@ -464,6 +464,19 @@ fn the_join_of_a_leaf_does_not_publish_an_overtaken_publication_again() {
     passes(network::run_order, Plan { operations: 400, ..of_seed(13_301_693, PLAN) });
 }
 
+/// A hub resent a leaf's publication, and took it for confirmed because the copy of a join with its origin waited at the receiver.
+#[test]
+fn the_resent_copy_of_a_join_does_not_confirm_its_publication() {
+    passes(network::run_order, Plan { operations: 400, ..of_seed(13_400_986, PLAN) });
+}
+
+/// A hub took an event that one leaf had joined to another for the latest publication of the first.
+#[test]
+fn a_joined_event_that_another_leaf_publishes_is_no_predecessor_of_its_first_leaf() {
+    let profile = Profile { features: Features::NONE.with(Feature::Leaves), ..Profile::NEWEST };
+    passes(network::run_order, Plan { seed: 14_300_602, operations: 400, profile, ..PLAN });
+}
+
 /// A relay answered in the place of a neighbour whose entries had just arrived, so the entry broker gave up its copies.
 #[test]
 fn a_relay_does_not_take_a_new_neighbour_for_an_old_release() {

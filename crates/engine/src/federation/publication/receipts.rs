@@ -8,7 +8,7 @@ use crate::command::ConnId;
 use crate::federation::flow::joins;
 use crate::federation::peer::connection;
 use crate::federation::publication::order::resends::Resend;
-use crate::federation::publication::order::{floor, holds, resends};
+use crate::federation::publication::order::{barriers, floor, holds, resends};
 use crate::federation::publication::origin_flags::Mark;
 use crate::federation::publication::{channel_mode, custody, forward, mode_change, order, rebuilt_broker};
 use crate::federation::routing::gossip::send_control;
@@ -79,6 +79,9 @@ struct Resent {
     /// They are among the first so many publications of the question.
     #[serde(skip_serializing_if = "is_zero")]
     count: usize,
+    /// The places of those that have a join's barrier.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    joined: BTreeSet<usize>,
     /// The places of those that have ended on the way, or at their broker.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     ended: BTreeSet<usize>,
@@ -230,7 +233,8 @@ impl Question {
         let Some(mut resent) = self.resent.take().filter(|_| order::is_enabled(state)) else { return };
         let entry = self.path.first().copied().unwrap_or(BrokerId(state.broker_id));
         for (at, publication) in self.publications().enumerate().take(resent.count) {
-            if publication.is_some_and(|(_, origin)| Resend::new(origin, entry, self.to).has_ended(state)) {
+            let resend = |origin| Resend::new(origin, entry, self.to, resent.joined.contains(&at));
+            if publication.is_some_and(|(_, origin)| resend(origin).has_ended(state)) {
                 resent.ended.insert(at);
             }
         }
@@ -672,7 +676,10 @@ fn question_for(
     let receipts = &mut state.federation.publications.receipts;
     let progress = receipts.all.get_mut(&broker)?;
     let count = ids.partition_point(|id| *id <= progress.resent_up_to);
-    question.resent = Some(Resent { count, ..Resent::default() });
+    let has_barrier =
+        |at: &usize| store.log.get(ids[*at]).is_some_and(|it| barriers::barrier_of(it.event()).is_some());
+    question.resent =
+        Some(Resent { count, joined: (0..count).filter(has_barrier).collect(), ..Resent::default() });
     (progress.unwanted, progress.rests) = ((unwanted, changes), ids.is_empty());
     receipts.last_number += 1;
     question.number = receipts.last_number;

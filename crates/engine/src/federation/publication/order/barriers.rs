@@ -24,7 +24,7 @@ use postroad_model::transit::Destination;
 use postroad_record::{Extra, StoredEvent};
 use std::sync::Arc;
 
-pub(super) fn barrier_of(event: &StoredEvent) -> Option<Barrier> {
+pub(crate) fn barrier_of(event: &StoredEvent) -> Option<Barrier> {
     event.extra.as_ref()?.provenance.barrier()
 }
 

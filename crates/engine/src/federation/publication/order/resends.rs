@@ -3,15 +3,14 @@
 //! The entry broker resends one again when it is neither at the receiver nor on the route. So a broker at which a resent publication
 //! ends in another way, for example as a dead letter, must remember that.
 
-use super::stamp_of;
 use crate::federation::publication::custody;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::origins::Verdict;
 use crate::store::role::{REPEAT_QUEUE, kept_queue};
 use postroad_model::id::{BrokerId, EventId, Origin, StoreKey};
-use postroad_model::provenance::Digest;
-use postroad_model::transit::Carried;
+use postroad_model::provenance::{Digest, Provenance};
+use postroad_model::transit::{Carried, Transit};
 use postroad_record::Record;
 
 /// A stamped publication that is resent to one broker.
@@ -20,6 +19,8 @@ pub(crate) struct Resend {
     origin: Origin,
     entry: Digest,
     to: BrokerId,
+    /// Whether it is the copy that a join has made. That ends at its barrier, while the publication of the same origin is still owed.
+    is_joined: bool,
 }
 
 /// A resend while its flow takes it.
@@ -33,13 +34,22 @@ fn last_kept(state: &State, to: BrokerId) -> EventId {
 }
 
 impl Resend {
-    pub(crate) fn new(origin: Origin, entry: BrokerId, to: BrokerId) -> Self {
-        Self { origin, entry: Digest::of_broker(entry), to }
+    pub(crate) fn new(origin: Origin, entry: BrokerId, to: BrokerId, is_joined: bool) -> Self {
+        Self { origin, entry: Digest::of_broker(entry), to, is_joined }
+    }
+
+    /// `None` for a message that is not resent, or has no stamp.
+    #[inline]
+    fn of(origin: Option<Origin>, transit: Option<&Transit>, provenance: &Provenance) -> Option<Self> {
+        let (to, origin) = (custody::repeated_for(transit?)?, origin?);
+        let entry = provenance.order_stamp(origin)?.entry;
+        Some(Self { origin, entry, to, is_joined: provenance.barrier().is_some() })
     }
 
     /// Its mark among the origins of `$topics`.
     fn mark(self) -> Origin {
-        self.origin.under_name(&format!("#ended/{}/{}", self.entry, self.to))
+        let kind = if self.is_joined { "#joined" } else { "#ended" };
+        self.origin.under_name(&format!("{kind}/{}/{}", self.entry, self.to))
     }
 
     /// Whether it has ended at this broker.
@@ -58,10 +68,8 @@ impl Arriving {
     /// `None` for any other message.
     #[inline]
     pub(crate) fn of(state: &State, carried: &Carried) -> Option<Self> {
-        let to = custody::repeated_for(carried.transit.as_ref()?)?;
-        let origin = carried.origin?;
-        let resend = Resend { origin, entry: carried.provenance.order_stamp(origin)?.entry, to };
-        Some(Self { resend, last_kept: last_kept(state, to) })
+        let resend = Resend::of(carried.origin, carried.transit.as_deref(), &carried.provenance)?;
+        Some(Self { resend, last_kept: last_kept(state, resend.to) })
     }
 
     /// The flow has taken it. It ends here, unless it is kept for a broker further on.
@@ -74,11 +82,8 @@ impl Arriving {
 
 /// A message of a transmission queue becomes a dead letter.
 pub(crate) fn note_refused(storage: &mut Storage, queue: StoreKey, id: EventId) {
-    let resend = custody::event_in(&storage.state, queue, id).and_then(|event| {
-        let extra = event.extra.as_ref()?;
-        let to = custody::repeated_for(extra.transit.as_ref()?)?;
-        Some(Resend { origin: extra.origin?, entry: stamp_of(&event)?.entry, to })
-    });
+    let extra = custody::event_in(&storage.state, queue, id).and_then(|event| event.extra);
+    let resend = extra.and_then(|it| Resend::of(it.origin, it.transit.as_deref(), &it.provenance));
     resend.into_iter().for_each(|resend| resend.end(storage));
 }
 

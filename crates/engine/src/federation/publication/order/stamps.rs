@@ -95,11 +95,14 @@ fn entering_topic(state: &State, extra: &Extra) -> Option<Arc<str>> {
 }
 
 fn source_of(state: &State, extra: &Extra, origin: Origin) -> Source {
-    if extra.interest_hops == 0 && extra.provenance.is_joined() {
-        return origin.store.0;
+    let path = extra.transit.as_ref().map_or(&[][..], |transit| &transit.path);
+    match extra.interest_hops as usize {
+        0 if extra.provenance.is_joined() => origin.store.0,
+        0 => state.broker_id,
+        // A join has brought the event to the leaf that publishes it, so its first broker's own publications take another route.
+        hops if path.len() > hops => origin.store.0,
+        _ => path.first().map_or(state.broker_id, |first| first.0),
     }
-    let path = extra.transit.as_ref().filter(|_| extra.interest_hops > 0).map(|transit| &transit.path);
-    path.and_then(|path| path.first()).map_or(state.broker_id, |first| first.0)
 }
 
 /// Notes the predecessors of an event of `$topics`.
