@@ -218,3 +218,56 @@ fn only_durable_subscribers_wait_for_a_distant_leaf_and_only_until_it_is_retired
         play(&mut net, &format!("pass 9\nd: got V = {after}"));
     }
 }
+
+#[test]
+fn a_hub_publishes_the_events_of_a_leafs_join_that_are_older_than_the_subscription() {
+    let mut net = leaf_and_distant_brokers();
+    play(&mut net, "a: join t/a->t/a@b; pause t/a->t/a@b; publish t/a 0 1 2");
+    play(&mut net, &format!("c: {WILDCARD}\npass 9\na: publish t/a 3\na: resume t/a->t/a@b\npass 9"));
+    play(&mut net, "c: got W = 3 0 1 2");
+}
+
+/// The leaf `a` with the hub `b`. Joins go from there directly to the subscriber at `c`, and publications wait at the relay `d`.
+fn with_stalled_relay(definitions: &str) -> Network {
+    let mut net = Network::new(&["a", "b", "c", "d"]);
+    configure(&mut net, "a", |settings| settings.leaf = true);
+    configure(&mut net, "c", |settings| settings.auto_create_channels = vec!["t/a".into()]);
+    for (from, name, to) in [(0, "b", 1), (1, "d", 3), (3, "c", 2)] {
+        net.link(from, name, to, LinkSettings::default());
+    }
+    net.link(1, "c", 2, excluding("t/#"));
+    play(&mut net, &format!("pass 3\n{definitions}\nc: {WILDCARD}\npass 9"));
+    net.stalled = Some(3);
+    net
+}
+
+/// Opens the direct link, and publishes as soon as that takes publications. The earlier ones arrive later.
+fn publish_on_new_route(net: &mut Network, publication: &str) {
+    net.link(1, "c", 2, LinkSettings::default());
+    assert!((0..100).any(|_| {
+        net.wait(50);
+        net.settle();
+        net.brokers[1].engine.state().join_index.by_name.contains_key("$interest/c/$topics")
+    }));
+    play(net, &format!("a: publish {publication}"));
+    net.stalled = None;
+    play(net, "pass 40");
+}
+
+#[test]
+fn an_event_that_a_leaf_has_joined_under_another_name_is_no_predecessor_of_its_publications() {
+    let mut net = with_stalled_relay("ac: channel t/a\na: channel s; join s->t/a; join s->t/a@c");
+    play(&mut net, "a: publish topic://t/b 0\na: publish s joined");
+    publish_on_new_route(&mut net, "topic://t/b 1");
+    play(&mut net, "c: got W = joined 0 1");
+}
+
+#[test]
+fn a_joined_event_in_an_auto_created_channel_is_no_predecessor_while_it_waits() {
+    let mut net = with_stalled_relay(
+        "c: consume N topic://t/a\na: channel t/a; join t/a->t/a@c filter=\"k = 1\"\npass 3\nc: close N",
+    );
+    play(&mut net, "a: publish topic://t/b 0\na: publish t/a 1{k=1}");
+    publish_on_new_route(&mut net, "t/a 2{k=2}");
+    play(&mut net, "c: got W = 0 1 2");
+}

@@ -345,7 +345,8 @@ pub(crate) fn keep_again(here: &mut Broker, queue: StoreKey, event: &StoredEvent
     let kept = open_kept_queue(&mut here.storage, broker);
     let origin = here.storage.state.stores[queue].origin_of(event);
     let is_own = order::own_sequence(&here.storage.state, event).is_some();
-    if !(is_own && Mark::StillKept.is_set(&here.storage.state, kept, origin)) {
+    let has = |mark: Mark| mark.is_set(&here.storage.state, kept, origin);
+    if !(is_own && has(Mark::StillKept) && !has(Mark::NoLongerKept)) {
         copy_publication(here, event, kept, None);
     }
     here.take_out(queue, &[event.id], Removal::Forwarded);

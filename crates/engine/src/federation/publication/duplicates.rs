@@ -9,6 +9,7 @@ use crate::command::ConnId;
 use crate::federation::flow::joins;
 use crate::federation::peer::connection::Link;
 use crate::federation::publication::order::stamps;
+use crate::federation::publication::origin_flags::Mark;
 use crate::federation::publication::{custody, forward};
 use crate::message::transit;
 use crate::state::State;
@@ -46,8 +47,15 @@ pub(crate) fn is_second_copy(state: &State, conn: ConnId, queue: &Store, event: 
 
 /// The leaf from which a second copy has come directly.
 fn leaf_of(extra: &Extra) -> Option<BrokerId> {
+    direct_sender(extra).filter(|_| extra.provenance.is_second_copy())
+}
+
+/// The peer that has published an event itself. The copy of another leaf's join does not count if it has a barrier: that leaf
+/// publishes the event, too.
+pub(crate) fn direct_sender(extra: &Extra) -> Option<BrokerId> {
     let path = &extra.transit.as_ref()?.path;
-    (path.len() == 1 && extra.provenance.is_second_copy()).then(|| path[0])
+    let is_direct = path.len() == 1 || (extra.interest_hops == 1 && extra.provenance.barrier().is_none());
+    path.last().copied().filter(|_| is_direct)
 }
 
 /// The monotonic time at which the outage of a leaf's link began. A rebuilt hub has learned all filters since its start, although
@@ -91,7 +99,11 @@ pub(crate) fn drop_overtaken(broker: &mut Broker, store: StoreKey, event: &Store
     if is_owed_here(state, store, topic, leaf) {
         return false;
     }
+    let may_be_joined = state.channels.contains_key(topic);
     stamps::keep_unstored(broker, event);
+    if may_be_joined {
+        Mark::Overtaken.set_here(&mut broker.storage, origin);
+    }
     true
 }
 

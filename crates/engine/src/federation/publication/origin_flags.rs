@@ -14,12 +14,16 @@ pub(crate) enum Mark {
     Passed,
     /// In `$topics`: it came as a repeat, and so reached the durable subscriptions of that time.
     Repeated,
+    /// In `$topics` at a hub: it was dropped as an overtaken second copy, and is kept for other brokers (`duplicates`).
+    Overtaken,
     /// In a queue of kept publications: it was on its way over a link that is gone.
     Rescued,
     /// In a queue of kept publications: it was meant for a broker that is retired.
     Redirected,
     /// In a queue of kept publications: it was resent, and stays until its broker confirms it (`order::resends`).
     StillKept,
+    /// In a queue of kept publications: it has left all the same, because it was resent again on a route that keeps no order.
+    NoLongerKept,
     /// In `$topics`, which outlasts its queue: it was resent around a relay, whose copy is void (`ownership::resend`).
     Resent,
     /// In `$topics` at an owner: its queue knows the origin only to refuse a relay's copy.
@@ -36,9 +40,11 @@ impl Mark {
         origin.under_name(match self {
             Self::Passed => "#passed",
             Self::Repeated => "#repeated",
+            Self::Overtaken => "#overtaken",
             Self::Rescued => "#rescued",
             Self::Redirected => "#redirected",
             Self::StillKept => "#still-kept",
+            Self::NoLongerKept => "#no-longer-kept",
             Self::Resent => "#resent",
             Self::Refused => "#refused",
             Self::Released => "#released",

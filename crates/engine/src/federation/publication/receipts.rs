@@ -588,10 +588,13 @@ fn repeat(here: &mut Broker, queue: StoreKey, to: BrokerId, ids: &[EventId], kee
             let repeats = custody::queue_over(&mut here.storage, REPEAT_QUEUE, &neighbour);
             custody::copy_publication(here, &event, repeats, Some(to));
         }
+        let origin = here.storage.state.stores[queue].origin_of(&event);
         if keeps_order && order::own_sequence(&here.storage.state, &event).is_some() {
-            let origin = here.storage.state.stores[queue].origin_of(&event);
             Mark::StillKept.set(&mut here.storage, queue, origin);
         } else {
+            if Mark::StillKept.is_set(&here.storage.state, queue, origin) {
+                Mark::NoLongerKept.set(&mut here.storage, queue, origin);
+            }
             here.take_out(queue, &[id], Removal::Forwarded);
         }
         here.storage.work.end_long_step();

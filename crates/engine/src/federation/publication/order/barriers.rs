@@ -9,6 +9,7 @@ use super::{holds, is_enabled, own_digest, stamp_in};
 use crate::broker::Broker;
 use crate::channel::switch_off::Switch;
 use crate::federation::peer::connection::Link;
+use crate::federation::publication::origin_flags::Mark;
 use crate::federation::publication::receipts::next_towards;
 use crate::federation::publication::{channel_mode, forward};
 use crate::join::Join;
@@ -186,10 +187,10 @@ pub(super) fn released(mut event: StoredEvent) -> StoredEvent {
 
 /// Keeps the copy of a leaf's join from other brokers, if the hub has dropped its publication as overtaken (`duplicates`). That is kept
 /// for them in the leaf's order. The join's copy would begin an order of its own, and overtake the leaf's other topics.
-pub(super) fn local_if_overtaken(state: &State, log: StoreKey, mut event: StoredEvent) -> StoredEvent {
+pub(super) fn local_if_overtaken(state: &State, mut event: StoredEvent) -> StoredEvent {
     let is_of_leaf = barrier_of(&event).is_some_and(|it| it.kind == BarrierKind::LeafToHub);
     if let Some(extra) = event.extra.as_mut().filter(|_| is_of_leaf)
-        && extra.origin.is_some_and(|origin| state.stores[log].origins.has_later(origin))
+        && extra.origin.is_some_and(|origin| Mark::Overtaken.is_set_here(state, origin))
     {
         Arc::make_mut(extra).is_local = true;
     }

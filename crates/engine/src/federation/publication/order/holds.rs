@@ -150,6 +150,12 @@ pub(super) fn has_taken(state: &State, store: StoreKey, origin: Origin) -> bool 
     state.has_publication(origin) || state.stores[store].origins.judge(origin) == Verdict::Duplicate
 }
 
+/// Whether only a join has brought an event, and its copy for the subscribers of topics waits at a barrier.
+fn waits_for_topics(state: &State, origin: Origin) -> bool {
+    let mut holds = state.federation.publications.order.holds.0.values();
+    holds.any(|it| it.joined.contains(&origin)) && !state.has_publication(origin)
+}
+
 /// Whether the predecessors for the durable filters here have arrived; `None` if the stamp names none of these filters.
 fn has_predecessors(state: &State, store: StoreKey, event: &StoredEvent) -> Option<bool> {
     let extra = event.extra.as_ref()?;
@@ -158,7 +164,7 @@ fn has_predecessors(state: &State, store: StoreKey, event: &StoredEvent) -> Opti
     let has_arrived = |(_, previous)| match previous {
         Previous::None => true,
         Previous::Unknown => false,
-        Previous::Publication(origin) => has_taken(state, store, origin),
+        Previous::Publication(origin) => has_taken(state, store, origin) && !waits_for_topics(state, origin),
     };
     own.map(has_arrived).reduce(|all, it| all && it)
 }
@@ -384,7 +390,7 @@ fn release_first(broker: &mut Broker, queue: StoreKey, hold: &mut Hold) -> Optio
         }
         let event = match channel {
             Some(_) => barriers::released(event),
-            None => barriers::local_if_overtaken(&broker.storage.state, log, event),
+            None => barriers::local_if_overtaken(&broker.storage.state, event),
         };
         // A join's event goes with its deleted channel. In `$topics`, its repetition would make this the publication's entry broker.
         let is_dropped = channel == Some(None) || (is_taken && store == log && barrier_of(&event).is_some());

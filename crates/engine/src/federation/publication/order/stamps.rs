@@ -95,14 +95,24 @@ fn entering_topic(state: &State, extra: &Extra) -> Option<Arc<str>> {
 }
 
 fn source_of(state: &State, extra: &Extra, origin: Origin) -> Source {
-    let path = extra.transit.as_ref().map_or(&[][..], |transit| &transit.path);
-    match extra.interest_hops as usize {
-        0 if extra.provenance.is_joined() => origin.store.0,
-        0 => state.broker_id,
-        // A join has brought the event to the leaf that publishes it, so its first broker's own publications take another route.
-        hops if path.len() > hops => origin.store.0,
-        _ => path.first().map_or(state.broker_id, |first| first.0),
+    if extra.interest_hops == 0 {
+        return if extra.provenance.is_joined() { origin.store.0 } else { state.broker_id };
     }
+    let path = extra.transit.as_ref().map_or(&[][..], |transit| &transit.path);
+    let (Some(first), Some(last)) = (path.first(), path.last()) else { return state.broker_id };
+    if is_joined_at_sender(extra, origin, path.len()) {
+        // Other brokers may publish the same event, so its arrival proves nothing about this peer's other publications.
+        return std::array::from_fn(|at| origin.store.0[at] ^ last.0[at]);
+    }
+    first.0
+}
+
+/// Whether a join has brought an event to the peer that publishes it: from another broker, or from a channel with another name.
+fn is_joined_at_sender(extra: &Extra, origin: Origin, brokers: usize) -> bool {
+    let has_travelled =
+        brokers > extra.interest_hops as usize && extra.provenance.has_passed(|it| it == origin.store);
+    let name = extra.origin_store.as_deref().filter(|_| extra.provenance.count_visits(|_| true) > 1);
+    has_travelled || name.is_some_and(|name| extra.provenance.origin_before_renaming(origin, name).is_some())
 }
 
 /// Notes the predecessors of an event of `$topics`.
@@ -216,9 +226,7 @@ pub(crate) fn follow_stamped_alone(state: &mut State, broker: BrokerId) {
 /// As [`keep_unstored`], for any publication that has arrived again.
 pub(crate) fn note_duplicate(broker: &mut Broker, event: &StoredEvent) {
     let state = &broker.storage.state;
-    let is_direct = |extra: &Extra| {
-        extra.interest_hops == 1 && extra.transit.as_ref().is_some_and(|transit| transit.path.len() == 1)
-    };
+    let is_direct = |extra: &Extra| extra.interest_hops == 1 && duplicates::direct_sender(extra).is_some();
     if event.extra.as_deref().is_some_and(|extra| is_direct(extra) && entering_topic(state, extra).is_some())
     {
         keep_unstored(broker, event);
