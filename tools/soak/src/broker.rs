@@ -38,7 +38,7 @@ impl Broker {
     /// What the system says.
     pub(crate) fn prepare(plan: &Plan, folder: &Path) -> io::Result<Self> {
         std::fs::create_dir_all(folder)?;
-        let launcher = Launcher::new(&plan.binary, folder).compatibility(&plan.compatibility);
+        let launcher = Launcher::new(&plan.binary, folder);
         let amqp = (Ipv4Addr::LOCALHOST, reserve_port()?).into();
         let http = (Ipv4Addr::LOCALHOST, reserve_port()?).into();
         Ok(Self { launcher, folder: folder.to_owned(), amqp, http, child: None })

@@ -105,9 +105,6 @@ struct Rounds {
     /// What decides chance; taken from the clock if not given
     #[arg(long, value_name = "N")]
     seed: Option<u64>,
-    /// A version or `latest` [default: an older version if --seed is even, otherwise latest]
-    #[arg(long, value_name = "VALUE")]
-    compatibility: Option<String>,
     /// Keep data and logs, also if nothing went wrong
     #[arg(long)]
     keep_data: bool,
@@ -118,17 +115,10 @@ impl Rounds {
         let seed = self.seed.unwrap_or_else(seed_of_the_clock);
         let folder = self.dir.join(format!("{name}-{seed}-{}", std::process::id()));
         let rounds = self.rounds.unwrap_or(usual);
-        let compatibility = match &self.compatibility {
-            Some(value) => value.clone(),
-            None => self.seed.map_or("latest", plan::compatibility_of).to_owned(),
-        };
-        println!(
-            "soak {name}: {rounds} rounds, seed {seed}, compatibility {compatibility}, data in {}",
-            folder.display()
-        );
+        println!("soak {name}: {rounds} rounds, seed {seed}, data in {}", folder.display());
         // The brokers are started in this folder, whatever ours is.
         let folder = std::path::absolute(&folder).unwrap_or(folder);
-        Plan { binary: self.broker.clone(), folder, rounds, seed, compatibility }
+        Plan { binary: self.broker.clone(), folder, rounds, seed }
     }
 }
 
@@ -151,7 +141,7 @@ fn main() -> ExitCode {
         }
         Command::Mesh { rounds } => {
             let plan = rounds.plan("mesh", 100);
-            let outcome = run_network(&plan, &mesh::topology(&plan));
+            let outcome = run_network(&plan, &mesh::topology());
             (rounds, plan, PROVED_BY_MESH, outcome)
         }
     };
@@ -166,9 +156,8 @@ fn main() -> ExitCode {
         }
         Err(violation) => {
             println!(
-                "VIOLATION with seed {} at compatibility {} (data and logs are kept in {}): {violation}",
+                "VIOLATION with seed {}  (data and logs are kept in {}): {violation}",
                 plan.seed,
-                plan.compatibility,
                 plan.folder.display()
             );
             println!("test result: FAILED. 0 passed; 1 failed");

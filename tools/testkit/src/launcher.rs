@@ -1,4 +1,4 @@
-//! Starts a broker process in a test's directory, at the compatibility value that the test needs.
+//! Starts a broker process in a test's directory.
 
 use std::ffi::OsString;
 use std::fs::{self, OpenOptions};
@@ -10,7 +10,7 @@ use std::process::{Child, Command, Stdio};
 
 use crate::readiness::await_ready;
 
-/// The environment variable with the compatibility value of tests that ask for none. Its default is `latest`.
+/// The environment variable with the compatibility value of tests that ask for none. Only releases up to 0.7 need one.
 const DEFAULT_VARIABLE: &str = "POSTROAD_TEST_COMPATIBILITY";
 /// The broker's own variable. Unlike an unknown flag, it does not stop the binary of an older release.
 const BROKER_VARIABLE: &str = "POSTROAD_COMPATIBILITY";
@@ -29,7 +29,7 @@ pub struct Launcher {
 impl Launcher {
     /// A broker that runs `binary`, of this or an older release, in `directory`.
     pub fn new(binary: impl Into<PathBuf>, directory: impl Into<PathBuf>) -> Self {
-        let compatibility = std::env::var_os(DEFAULT_VARIABLE).unwrap_or_else(|| "latest".into());
+        let compatibility = std::env::var_os(DEFAULT_VARIABLE).unwrap_or_else(|| UNSET.into());
         Self { binary: binary.into(), directory: directory.into(), arguments: Vec::new(), compatibility }
     }
 
@@ -40,7 +40,7 @@ impl Launcher {
         self
     }
 
-    /// Sets the compatibility value: a version, `latest` or `unset`. A value in the configuration file takes precedence.
+    /// Sets the compatibility value for a release up to 0.7: a version, `latest` or `unset`. A value in the configuration file takes precedence.
     #[must_use]
     pub fn compatibility(mut self, value: &str) -> Self {
         self.compatibility = value.into();

@@ -15,7 +15,6 @@ use super::brokers::{Layout, Link, Site, UNLIMITED_REDELIVERY};
 use super::faults::Fault;
 use super::ledger::Order;
 use super::traffic::{Placement, Stream};
-use crate::plan::Plan;
 
 const NAMES: [&str; 8] = ["a", "b", "c", "d", "e", "f", "g", "h"];
 const LEAVES: [usize; 2] = [6, 7];
@@ -34,8 +33,8 @@ topic = "VirtualTopic.>"
 prefix = "Consumer.*."
 "#;
 
-pub(crate) fn topology(plan: &Plan) -> Topology {
-    let streams = streams(plan);
+pub(crate) fn topology() -> Topology {
+    let streams = streams();
     let mut definitions = format!("{UNLIMITED_REDELIVERY}{RULES}");
     for queue in streams.iter().flat_map(|stream| &stream.queues) {
         definitions += &format!("\n[[queue]]\nname = \"{queue}\"\n");
@@ -58,7 +57,7 @@ pub(crate) fn topology(plan: &Plan) -> Topology {
     Topology { layout, streams, faults: faults.concat(), check: |_| Ok(()) }
 }
 
-fn streams(plan: &Plan) -> Vec<Stream> {
+fn streams() -> Vec<Stream> {
     let stream = |queue: &str| Stream {
         address: queue.to_owned(),
         queues: vec![queue.to_owned()],
@@ -67,12 +66,10 @@ fn streams(plan: &Plan) -> Vec<Stream> {
         groups: 0,
         order: Order::None,
     };
-    // Order holds for each entry broker, and through outages only from compatibility 0.4 on (NET-1303, NET-1307).
-    let order =
-        if matches!(plan.compatibility.as_str(), "0.2" | "0.3") { Order::None } else { Order::Strict };
+    // Order holds for each entry broker, also through outages (NET-1303, NET-1307).
     let ordered = |queue| Stream {
         producers: vec![Placement::At(LEAVES[0]), Placement::At(2)],
-        order,
+        order: Order::Strict,
         ..stream(queue)
     };
     vec![

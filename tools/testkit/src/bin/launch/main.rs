@@ -15,7 +15,7 @@ const USAGE: &str = "usage:
       For each number on standard input, prints a line with that many ports. They stay reserved until the input ends.
   postroad-launch serve BINARY DIRECTORY [ARGUMENT...]
       Becomes the broker, with the same process id. DIRECTORY holds broker.toml, data and broker.log.
-      POSTROAD_TEST_COMPATIBILITY is a version, latest (the default) or unset. A value in the file takes precedence.
+      POSTROAD_TEST_COMPATIBILITY is a version, latest or unset (the default), for releases up to 0.7. A value in the file takes precedence.
       With POSTROAD_TEST_CLUSTER=1, runs a cluster of three instead, in which a follower has the file's listeners.
   postroad-launch fault DIRECTORY rolling-restart|kill-leader
       Injects a fault into that cluster, and waits until it has recovered.
