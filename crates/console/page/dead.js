@@ -7,15 +7,12 @@ import { Move, purge, resend, useTicks } from './messages.js';
 import { Repair } from './repair.js';
 import { useState } from './preact.js';
 
-const quoted = text => `'${text.replace(/'/g, "''")}'`;
-// Brokers before 0.4 name no filter.
-const chosen = cause => cause.filter ?? `postroad_dl_reason = ${quoted(cause.reason)} AND postroad_dl_dest = ${quoted(cause.dest)}`;
-const id = cause => JSON.stringify([cause.at, cause.queue, chosen(cause)]);
+const id = cause => JSON.stringify([cause.at, cause.queue, cause.filter]);
 
 function Letters({ cause, onTried, onEdit }) {
   const [typed, type] = useState(''), [more, use] = useState(''), [picked, pick] = useState(null);
   const store = { at: cause.at, kind: 'queue', name: cause.queue }, { manage } = useRights(cause.at, 'queue', cause.queue);
-  const filter = more ? `${chosen(cause)} AND (${more})` : chosen(cause), where = cause.dest;
+  const filter = more ? `${cause.filter} AND (${more})` : cause.filter, where = cause.dest;
   const { data, error, again, pager } = usePages(after => ask(query(`/queues/${segment(cause.queue)}/browse`, { filter, max: 50, after }), store), `${id(cause)} ${more}`, 4000);
   const letters = data?.items ?? [], letter = letters.find(l => l.id === picked) ?? letters[0], ticks = useTicks(letters), ticked = ticks.selections.length;
   const many = ticked ? `${ticked} selected` : !more ? count(cause.letters) : pager ? 'all matching' : letters.length;

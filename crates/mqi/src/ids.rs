@@ -101,16 +101,9 @@ pub(crate) fn selector(identifier: &str, id: &Id) -> String {
     texts.extend(
         std::str::from_utf8(content).ok().filter(|it| !it.contains(char::is_control)).map(str::to_owned),
     );
-    let number =
-        if let Some(MessageId::Ulong(number)) = original { i64::try_from(number).ok() } else { None };
     texts.extend(original.map(id_text));
     let quoted: Vec<String> = texts.iter().map(|text| format!("'{}'", text.replace('\'', "''"))).collect();
-    let among = format!("{identifier} IN ({})", quoted.join(", "));
-    match number {
-        // A broker of release 0.4 finds a number only by this comparison.
-        Some(number) => format!("({among} OR {identifier} = {number})"),
-        None => among,
-    }
+    format!("{identifier} IN ({})", quoted.join(", "))
 }
 
 /// A queue name that stands for an address which MQMD can't hold.

@@ -10,7 +10,6 @@ use libmqm_sys as mq;
 use postroad_client::codec::{Symbol, Value};
 use postroad_client::{Client, Credit, NodeKind, ReceiverOptions, Sender, SenderOptions};
 use postroad_model::address::{Address, Kind};
-use postroad_model::compatibility::Behaviour;
 use postroad_model::settings::MqiSettings;
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -142,13 +141,13 @@ impl Object {
         let kind = Some(if self.kind == ObjectKind::Topic { NodeKind::Topic } else { NodeKind::Queue });
         let capabilities = vec![Symbol::from_static("postroad:resolve")];
         let options = SenderOptions { kind, capabilities, ..SenderOptions::default() };
-        let sender = Box::pin(client.sender(&self.output_address(client), options)).await?;
+        let sender = Box::pin(client.sender(&self.output_address(), options)).await?;
         self.learn(sender.property(MqiSettings::PROPERTY));
         Ok(self.output.insert(sender))
     }
 
     /// The address with the options that select an instance of a cluster queue (RES-L16).
-    fn output_address(&self, client: &Client) -> String {
+    fn output_address(&self) -> String {
         let bind = match self.options & BINDING {
             mq::MQOO_BIND_ON_OPEN => Some("bind=producer"),
             mq::MQOO_BIND_NOT_FIXED => Some("bind=message"),
@@ -162,13 +161,7 @@ impl Object {
         if options.is_empty() || !is_plain {
             return self.address.clone();
         }
-        if postroad_mqsc::compatibility_of(client).is_some_and(|it| it.has(Behaviour::ClusterWorkload)) {
-            return format!("{}?{}", self.address, options.join("&"));
-        }
-        if bind.is_some() {
-            log::notice("the MQOO_BIND_ options have no effect below compatibility 0.6");
-        }
-        self.address.clone()
+        format!("{}?{}", self.address, options.join("&"))
     }
 
     /// Takes the attributes from the property of an attach.

@@ -83,7 +83,7 @@ async fn dial_one(target: &ConnectOptions, manager: Option<&str>) -> Result<(Cli
         // A broker that refuses the user opens the connection, and closes it at once.
         return Err(match client.close().await {
             Err(Error::ConnectionClosed(peer)) => peer.into(),
-            _ => fail(mq::MQRC_ENVIRONMENT_ERROR, format!("{} is not Postroad 0.4 or later", target.url)),
+            _ => fail(mq::MQRC_ENVIRONMENT_ERROR, format!("{} is not a Postroad broker", target.url)),
         });
     }
     if let Some(manager) = manager.filter(|manager| *manager != open.container_id) {

@@ -7,7 +7,6 @@ use crate::table::{self, Changes, collection};
 use crate::{namelist, network, subscriptions};
 use postroad_client::Client;
 use postroad_import::attributes::Kind;
-use postroad_model::compatibility::{Behaviour, Compatibility};
 use postroad_model::definition::{BASE_TOPIC, is_command_queue};
 use postroad_model::percent::percent_encoded;
 use serde_json::{Value as Json, json};
@@ -145,10 +144,7 @@ async fn change(client: &Client, command: &Command) -> Result<Vec<String>> {
         _ => {}
     }
     let command = with_like(client, command).await?;
-    let compatibility = compatibility_of(client);
-    let has_defaults = compatibility.is_some_and(|it| it.has(Behaviour::MqscDefaults));
-    // Release 0.4 refused a transmission queue with a trigger, so no script relies on its former settings.
-    let is_transmission = table::is_transmission(&command) && (has_defaults || command.has("TRIGGER"));
+    let is_transmission = table::is_transmission(&command);
     let mut changes = table::changes(&command, is_transmission)?;
     if kind == Kind::Local && (is_command_queue(name) || held.as_ref().is_some_and(|it| it["stream"] == true))
     {
@@ -160,14 +156,8 @@ async fn change(client: &Client, command: &Command) -> Result<Vec<String>> {
             "{name} was ignored: it is a system object without a target, and is not used for defaults"
         )]);
     }
-    limit_balance(kind, compatibility, held.as_ref(), &mut changes);
     let base = held.filter(|_| !is_new).unwrap_or_default();
-    drop_unused_copy(&base, &mut changes.patch);
-    if has_defaults {
-        drop_overrides(&command, &base, &mut changes.patch);
-    } else {
-        write_overrides(&command, &mut changes.patch);
-    }
+    drop_overrides(&command, &base, &mut changes.patch);
     match kind {
         Kind::Subscription => {
             subscriptions::change(client, name, base, &changes.patch).await?;
@@ -184,9 +174,6 @@ async fn change(client: &Client, command: &Command) -> Result<Vec<String>> {
                 changes.patch[member] = default.into();
             }
         }
-    }
-    if compatibility.is_none() && changes.patch.as_object_mut().and_then(|it| it.remove("mqi")).is_some() {
-        changes.warnings.push("the broker runs release 0.4, which ignores 'mqi' settings".to_owned());
     }
     let method = if is_new { "PUT" } else { "PATCH" };
     let changed = api::request(client, method, &path(collection(kind), name), Some(changes.patch)).await?;
@@ -207,52 +194,6 @@ async fn with_like(client: &Client, command: &Command) -> Result<Command> {
         whole.parameters.extend(copied.iter().filter(|it| !is_own(table::setting(it).0)).cloned());
     }
     Ok(whole)
-}
-
-/// The broker's compatibility; `None` for release 0.4. Unlike the status, the open frame needs no permission.
-#[must_use]
-pub fn compatibility_of(client: &Client) -> Option<Compatibility> {
-    let properties = client.peer().properties?;
-    let version = properties.get("postroad:compatibility")?.as_str()?;
-    Some(Compatibility::of_version(version).unwrap_or(Compatibility::NEWEST))
-}
-
-/// A dump has `STREAMQ(' ') STRMQOS(BESTEF)` on every queue, and releases before 0.7 refuse the settings.
-fn drop_unused_copy(held: &Json, patch: &mut Json) {
-    let is_unset = |value: &Json| value.is_null() || *value == false;
-    let Some(patch) = patch.as_object_mut() else { return };
-    patch.retain(|name, value| !(name.starts_with("copy_") && is_unset(value) && is_unset(&held[name])));
-}
-
-/// Leaves out the cluster attributes that would change the routing at an older compatibility.
-fn limit_balance(
-    kind: Kind,
-    compatibility: Option<Compatibility>,
-    held: Option<&Json>,
-    changes: &mut Changes,
-) {
-    let is_balanced = held.is_some_and(|it| it["balance"].is_object());
-    if is_balanced || compatibility.is_some_and(|it| it.has(Behaviour::ClusterWorkload)) {
-        return;
-    }
-    let Some(patch) = changes.patch.as_object_mut() else { return };
-    let balance = patch.remove("balance").unwrap_or_default();
-    let is_unbound = balance["bind"].as_str().is_some_and(|it| it != "producer");
-    if is_unbound || balance["priority"].as_u64() > Some(0) || balance["prefer_local"] == false {
-        changes
-            .warnings
-            .push("DEFBIND, CLWLPRTY and CLWLUSEQ have no effect below compatibility 0.6".to_owned());
-    }
-    if kind != Kind::Local
-        && let Some(advertise) = patch.remove("advertise")
-    {
-        patch.get_mut("mqi").and_then(Json::as_object_mut).map(|mqi| mqi.remove("cluster"));
-        if advertise == true {
-            changes
-                .warnings
-                .push("CLUSTER and CLUSNL apply only to local queues below compatibility 0.6".to_owned());
-        }
-    }
 }
 
 /// The attributes of a queue, or of the cluster queue of that name at another broker.
@@ -276,27 +217,9 @@ pub async fn inquire_queue(client: &Client, name: &str) -> Result<Row> {
     Ok(table::row(Kind::Remote, &instance))
 }
 
-/// Writes the settings in which release 0.4 stored the attributes of the table `mqi`. They apply to all clients.
-fn write_overrides(command: &Command, patch: &mut Json) {
-    for (keyword, value) in command.parameters.iter().map(table::setting) {
-        let is_yes = value == Some("YES");
-        let (setting, value) = match (command.kind, keyword) {
-            (Kind::Local | Kind::Model, "DEFPSIST") => {
-                ("type", json!(if is_yes { "persistent" } else { "mixed" }))
-            }
-            (Kind::Alias, "DEFPSIST") => ("default_persistent", json!(is_yes.then_some(true))),
-            (Kind::Alias, "DEFPRTY") => ("default_priority", patch["mqi"]["default_priority"].clone()),
-            (_, "DEFSOPT") => ("exclusive", json!(value == Some("EXCL") || command.has("NOSHARE"))),
-            (_, "MAXMSGL") => ("max_message_size", patch["mqi"]["max_length"].clone()),
-            _ => continue,
-        };
-        patch[setting] = value;
-    }
-}
-
-/// Resets those settings where they would override a changed default.
+/// Resets the settings that apply to all clients where they would override a changed default in the table `mqi`.
 fn drop_overrides(command: &Command, held: &Json, patch: &mut Json) {
-    // `DEFSOPT(EXCL)` of release 0.4 is `exclusive` without a table `mqi`, so `NOSHARE` must leave such a table.
+    // A stored `exclusive` without a table `mqi` stands for `DEFSOPT(EXCL)`, so `NOSHARE` must leave such a table.
     let option = command.value("DEFSOPT");
     if option == Some("SHARED") && held["exclusive"] == true && held["mqi"].is_null() {
         patch["exclusive"] = command.has("NOSHARE").into();

@@ -22,7 +22,7 @@ pub mod subscriptions;
 mod table;
 
 pub use command::{Command, Filter, Operator, Verb, script};
-pub use execute::{compatibility_of, execute, inquire_queue};
+pub use execute::{execute, inquire_queue};
 pub use postroad_import::attributes::{Kind, keywords};
 pub use reply::{Error, Reply, Result, Row, Value, reason};
 pub use table::row;
