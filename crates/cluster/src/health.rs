@@ -61,7 +61,7 @@ impl Health {
     }
 }
 
-/// The facts that matter only once a member leads. This is a wire format, and releases before 0.7 send none.
+/// The facts that matter only once a member leads. This is a wire format.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Outlook {
     /// The time of its system clock, in milliseconds since 1970.

@@ -109,7 +109,7 @@ pub(crate) struct Change {
     pub(crate) votes: Vec<MemberId>,
     /// Members that are none any more.
     pub(crate) leaves: Vec<MemberId>,
-    /// Voters that only have a copy from now on. Releases before 0.4 neither write nor read this.
+    /// Voters that only have a copy from now on. Entries from releases before 0.4 lack this.
     #[serde(deserialize_with = "if_there")]
     pub(crate) demotes: Vec<MemberId>,
 }

@@ -54,11 +54,10 @@ pub(crate) struct Content {
     /// With [`Text::Behind`], behind the facts: the first safe entry of each of the latest terms.
     #[serde(skip)]
     pub(crate) terms: Vec<Position>,
-    /// With any other text, behind the facts: the bytes that the sender can still write, if its disk is full. Releases before 0.5
-    /// neither send nor read it.
+    /// With any other text, behind the facts: the bytes that the sender can still write, if its disk is full.
     #[serde(skip)]
     pub(crate) room: Option<u64>,
-    /// Stands last, if the text [carries one](Text::carries_report). Releases before 0.6 neither send nor read it.
+    /// Stands last, if the text [carries one](Text::carries_report).
     #[serde(skip)]
     pub(crate) report: Option<Report>,
 }
@@ -79,7 +78,7 @@ pub(crate) struct Report {
 /// The `room` of a disk that is not full, where a report follows it.
 const UNLIMITED: u64 = u64::MAX;
 
-/// The end of a packet. Older versions pass over what they don't know there, and send less.
+/// The end of a packet. A member ignores what it does not know behind it.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Facts {
     /// The highest level of records that the sender reads.
@@ -113,9 +112,7 @@ impl Content {
                 |(kind, term, data, context)| SentEntry { kind, term, data: whole.slice_ref(data), context };
             sent.entries = entries.into_iter().map(shared).collect();
         }
-        if !rest.is_empty() {
-            (content.facts, rest) = postcard::take_from_bytes(rest)?;
-        }
+        (content.facts, rest) = postcard::take_from_bytes(rest)?;
         match content.text {
             _ if rest.is_empty() => {}
             Text::Behind { .. } => (content.terms, rest) = postcard::take_from_bytes(rest)?,
@@ -322,16 +319,13 @@ mod tests {
 
     /// Members of two releases work together: these bytes stay, and only more facts may follow them.
     #[test]
-    fn a_packet_without_facts_is_of_level_0() {
+    fn a_packet_keeps_its_bytes() {
         let head = [PROTOCOL, 2, 9, 0, 5, 1, 4, 1, 0, 0, 0, 1, 1, 1, 4, 4, 0, 0, 0, 0];
-        let old: Bytes = [&head[..], &[1, 0, 1, 0xac, 2], &[7; 300], &[1, 8]].concat().into();
-        let mut content = Content::read(1, &old).unwrap();
-        assert_eq!(content.facts.level, 0);
-        content.facts.level = 3;
-        let packet = content.packet();
-        assert_eq!(packet.bytes(), [&old[..], &[3, 0, 0]].concat());
-        assert_eq!(packet.parts[1].as_ptr(), old[25..].as_ptr(), "the entry is not copied");
-        let later = [&packet.bytes()[..], &[99]].concat().into();
+        let golden: Bytes = [&head[..], &[1, 0, 1, 0xac, 2], &[7; 300], &[1, 8], &[3, 0, 0]].concat().into();
+        let packet = Content::read(1, &golden).unwrap().packet();
+        assert_eq!(packet.bytes(), golden[..]);
+        assert_eq!(packet.parts[1].as_ptr(), golden[25..].as_ptr(), "the entry is not copied");
+        let later = [&golden[..], &[99]].concat().into();
         assert_eq!(Content::read(1, &later).unwrap().facts.level, 3);
     }
 }

@@ -42,7 +42,6 @@ impl Vitals {
 /// The knowledge about another member that outlasts a term.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Peer {
-    /// Releases before 0.6 send none.
     pub(super) health: Option<Health>,
     /// Its latest outlook, and the milliseconds by which its clock was ahead of this member's then.
     outlook: Option<(Outlook, i64)>,
