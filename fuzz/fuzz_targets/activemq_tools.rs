@@ -7,7 +7,6 @@ use postroad_activemq_tools::{Audited, Backend, Identity, rest};
 use postroad_engine::admin::ask::Ask;
 use postroad_engine::admin::{MachineView, RightOn};
 use postroad_model::address::Address;
-use postroad_model::compatibility::Compatibility;
 use postroad_model::definition::Right;
 use postroad_model::dialect::{Dialect, Names};
 use postroad_model::refusal::{Code, Refusal};
@@ -66,7 +65,7 @@ fn ready<T>(future: impl Future<Output = T>) -> T {
 }
 
 fuzz_target!(|bytes: &[u8]| {
-    let names = Names::new(Dialect::ActiveMq, &"DLQ".into()).at(Compatibility::NEWEST);
+    let names = Names::new(Dialect::ActiveMq, &"DLQ".into());
     let broker = Refusing(Identity {
         name: "localhost".into(),
         alias: "A".into(),

@@ -10,9 +10,7 @@ fuzz_target!(|text: &str| {
     check(&format!("[[user]]\nname = 'u'\npassword_hash = 'pbkdf2-sha256:{text}'"));
     let settings = "retain_topics = ['@']\n[auto_create]\nenabled = true\nmatch = ['@']\nchannels = ['@']\n\
         [[interest.rules]]\nchannels = '@'\n[[virtual_topic]]\ntopic = '@'\nprefix = '@'";
-    for version in ["0.5", "0.7"] {
-        check(&format!("[broker]\ncompatibility = '{version}'\n{}", settings.replace('@', text)));
-    }
+    check(&format!("[broker]\n{}", settings.replace('@', text)));
 });
 
 fn check(text: &str) {

@@ -13,7 +13,7 @@ fuzz_target!(|data: &[u8]| {
     let again = decode_step(&written).expect("what was written can be read");
     assert_eq!(again, records);
     // A checksum stands before every record, so only a bug can bring an engine to these: it must still not panic.
-    let mut engine = Engine::new(BrokerSettings::newest(), [7; 16]);
+    let mut engine = Engine::new(BrokerSettings::default(), [7; 16]);
     engine.replay(data, FramePlace::default()).expect("it was read before");
     if engine.check_references().is_ok() {
         engine.recovered(false);

@@ -1,7 +1,6 @@
 //! A broker in memory: the engine, and adapters whose clients are written by hand.
 
 use postroad_adapter_amqp::ProtocolAdapter;
-use postroad_model::compatibility::Compatibility;
 use std::sync::Arc;
 
 use bytes::{Buf, Bytes, BytesMut};
@@ -88,7 +87,6 @@ impl Broker {
     fn over(engine: Engine) -> Self {
         let config = AdapterConfig {
             max_message_size: 10_000,
-            compatibility: Compatibility::NEWEST,
             ..AdapterConfig::default()
         };
         Self { engine, adapters: Vec::new(), config: Arc::new(config), now: 1_000, steps: Vec::new() }
@@ -239,7 +237,7 @@ impl Default for Broker {
 
 fn settings() -> BrokerSettings {
     // What is on disk is read back whenever it is needed.
-    BrokerSettings { auto_create_queues: vec![String::from("auto.*")], cache: 0, ..BrokerSettings::newest() }
+    BrokerSettings { auto_create_queues: vec![String::from("auto.*")], cache: 0, ..BrokerSettings::default() }
 }
 
 impl Pipe {

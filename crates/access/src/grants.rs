@@ -1,6 +1,6 @@
 //! A copy of one person's entries, which can be evaluated away from the broker's state: in the HTTP server, or at another broker.
 
-use crate::{Catalog, Content, Entries, On, Person, Policy, Resource};
+use crate::{Catalog, Content, Entries, On, Person, Policy};
 use postroad_model::definition::{AuthoritySettings, Right};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -69,17 +69,6 @@ impl Grants {
     #[must_use]
     pub fn person(&self) -> Person<'_> {
         Person { user: &self.user, groups: &self.groups }
-    }
-
-    /// Whether the entries allow a request that needs this permission, whichever names it touches. A change can read or send messages, so
-    /// any `deny` restricts `manage`.
-    #[must_use]
-    pub fn is_unrestricted(&self, right: Right) -> bool {
-        let touched = if right == Right::Manage { &ON_DESTINATIONS[..] } else { &[right] };
-        self.with_policy(&|_| None, None, |policy| {
-            policy.decide(right, Resource::Broker).allowed
-                && touched.iter().all(|right| policy.any_denial(*right).is_none())
-        })
     }
 
     /// Whether an entry denies this permission for any name.

@@ -7,7 +7,6 @@ use crate::view::{Part, Subscription, View};
 use crate::{Backend, attributes, browse, rest, unqualified};
 use postroad_adapter::{Body, Draft};
 use postroad_api::{Resend, RightOn, Selection, StoreKind, ask};
-use postroad_model::compatibility::Behaviour;
 use postroad_model::definition::Right;
 use postroad_model::name::shorten;
 use postroad_model::refusal::{Code, Refusal};
@@ -239,9 +238,7 @@ impl<B: Backend> Call<'_, B> {
             .ok_or_else(|| Failure::invalid("the headers of sendTextMessage must be a JSON object"))?;
         let to = self.backend.identity().address(kind, &crate::written(kind, name))?;
         let draft = Draft { body: Body::Text(body.to_owned()), ..Draft::default() };
-        let ttl = headers
-            .get("timeToLive")
-            .filter(|_| self.backend.identity().names.has(Behaviour::ActiveMqHeaders));
+        let ttl = headers.get("timeToLive");
         // A later `JMSExpiration` takes precedence.
         let ttl = ttl.map(|ttl| ("JMSTimeToLive".to_owned(), ttl.clone()));
         let message = rest::Outgoing::new(self.backend, vec![to], draft, ttl.into_iter().chain(headers))?;

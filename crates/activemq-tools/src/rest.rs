@@ -7,7 +7,6 @@ use postroad_adapter::activemq::set_jms_header;
 use postroad_adapter::{Body, Destination, Draft, id_of, id_text};
 use postroad_api::StoreKind;
 use postroad_model::address::{Address, Kind};
-use postroad_model::compatibility::Behaviour;
 use postroad_model::dialect::{self, Source};
 use postroad_model::message::{Incoming, Message};
 use postroad_model::name::shorten;
@@ -189,10 +188,8 @@ impl Request {
             .into_iter()
             .filter(|(name, _)| !matches!(name.as_str(), "destination" | "type" | "body"));
         // ActiveMQ's producer overwrites this field from `JMSTimeToLive`.
-        let is_overwritten =
-            |name: &str| name == "JMSExpiration" && backend.identity().names.has(Behaviour::ActiveMqHeaders);
         let headers =
-            headers.filter(|(name, _)| !is_overwritten(name)).map(|(name, value)| (name, value.into()));
+            headers.filter(|(name, _)| name != "JMSExpiration").map(|(name, value)| (name, value.into()));
         let body =
             String::from_utf8(self.body).map_or_else(|it| Body::Data(it.into_bytes().into()), Body::Text);
         let draft = Draft { body, durable: true, priority: Some(5), ..Draft::default() };
@@ -303,27 +300,22 @@ impl Outgoing {
                 .identity()
                 .address(if *is_queue { StoreKind::Queue } else { StoreKind::Channel }, name)?;
         }
-        if backend.identity().names.has(Behaviour::VendorProperties) {
-            draft.read_group_properties();
-        }
+        draft.read_group_properties();
         Ok(Self { id, draft, targets })
     }
 
-    fn draft_for(&self, backend: &impl Backend, to: &Address) -> Draft {
-        Draft {
-            to: Destination::written_at(to, backend.identity().names.compatibility()),
-            ..self.draft.clone()
-        }
+    fn draft_for(&self, to: &Address) -> Draft {
+        Draft { to: Destination::written_at(to), ..self.draft.clone() }
     }
 
     /// Sends it, and returns its id once it is stored. All destinations get it, or none (DIA-3).
     pub(crate) async fn send(self, backend: &impl Backend) -> Result<String, Refusal> {
         if let [to] = &self.targets[..] {
-            backend.send(to, self.draft_for(backend, to).encode().into()).await?;
+            backend.send(to, self.draft_for(to).encode().into()).await?;
         } else {
             let mut copies = Vec::new();
             for to in &self.targets {
-                let copy = self.draft_for(backend, to).into_incoming()?;
+                let copy = self.draft_for(to).into_incoming()?;
                 dialect::check_copies(
                     copy.message.len(),
                     self.targets.len(),

@@ -3,7 +3,6 @@ use crate::destinations::{job_id, parse_job_id};
 use crate::jolokia::Requests;
 use crate::object_name::{ObjectName, decode, encode, matches};
 use postroad_api::{ConsoleRequest, DestinationFigures, JobId, MonitorRequest, Monitored, Request, Response};
-use postroad_model::compatibility::Compatibility;
 use postroad_model::dialect::Dialect;
 use postroad_model::id::{StoreKey, StoreUid};
 use serde_json::{Value, json};
@@ -23,7 +22,7 @@ struct Counting {
 
 impl Counting {
     fn with(queues: usize) -> Self {
-        let names = Names::new(Dialect::ActiveMq, &"DLQ".into()).at(Compatibility::NEWEST);
+        let names = Names::new(Dialect::ActiveMq, &"DLQ".into());
         let identity = Identity {
             name: "localhost".into(),
             alias: "A".into(),

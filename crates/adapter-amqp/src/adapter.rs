@@ -21,7 +21,6 @@ use postroad_amqp_codec::performative::{Open, Role};
 use postroad_amqp_codec::sasl::SaslCode;
 use postroad_amqp_codec::state::DeliveryState;
 use postroad_engine_api::{Client, Command, ConnId, Effect};
-use postroad_model::compatibility::Behaviour;
 use postroad_model::dialect::Names;
 use postroad_model::ineffective::Warnings;
 use postroad_model::login::{self, ANONYMOUS, Farewell, Login, LoginRequest};
@@ -543,9 +542,7 @@ impl ProtocolAdapter for Adapter {
     fn allow_anonymous(&mut self, user: &str) {
         self.anonymous_user = Some(user.into());
         self.amqp.offer_anonymous();
-        if self.config.compatibility.has(Behaviour::AnonymousWithoutSasl) {
-            self.amqp.treat_skip_as_anonymous();
-        }
+        self.amqp.treat_skip_as_anonymous();
     }
 
     fn certify(&mut self, user: &str) {

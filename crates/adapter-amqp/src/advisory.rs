@@ -52,7 +52,7 @@ impl Adapter {
         };
         let no = self.links.insert(Link::new(id, session, End::Advisories));
         let watching = self.watching.get_or_insert_default();
-        match watching.advisories.add(self.conn, &no.0, &topics, self.config.compatibility, commands) {
+        match watching.advisories.add(self.conn, &no.0, &topics, commands) {
             Ok((first, link)) => {
                 watching.attaching.extend(link.map(|link| (link, (no, source.clone()))));
                 self.advise(first);
@@ -94,7 +94,7 @@ impl Adapter {
         if let Effect::Seen { link, .. } = effect {
             self.watch_begun(link, commands);
         }
-        let all = self.watching.as_mut().map(|it| it.advisories.of_effect(effect, self.config.compatibility));
+        let all = self.watching.as_mut().map(|it| it.advisories.of_effect(effect));
         self.advise(all.unwrap_or_default());
     }
 

@@ -4,7 +4,7 @@ use crate::peer::Partials;
 use crate::staging::Staging;
 use postroad_amqp::{AcceptSasl, Config};
 use postroad_amqp_codec::{Fields, Symbol};
-use postroad_model::compatibility::Compatibility;
+use postroad_model::release::COMPATIBILITY;
 use postroad_wire::Budget;
 use std::sync::Arc;
 
@@ -54,8 +54,6 @@ pub struct AdapterConfig {
     /// Whether everybody who may come in may connect as a neighbour broker; else only those that
     /// [`crate::Login::Accepted`] names.
     pub anyone_may_link: bool,
-    /// The release whose behaviour the broker has.
-    pub compatibility: Compatibility,
 }
 
 /// Annotations that a delivered copy of a dead letter has besides its header (DLQ-6).
@@ -104,7 +102,6 @@ impl Default for AdapterConfig {
             loose_links: Budget::new(LOOSE_LINKS),
             dead_letters: DeadLetterView::default(),
             anyone_may_link: true,
-            compatibility: Compatibility::default(),
         }
     }
 }
@@ -115,7 +112,7 @@ impl AdapterConfig {
         let mut properties = Fields::new();
         properties.insert("product", "Postroad");
         properties.insert("version", self.version.as_str());
-        properties.insert("postroad:compatibility", self.compatibility.as_str());
+        properties.insert("postroad:compatibility", COMPATIBILITY);
         if !self.instance.is_empty() {
             properties.insert("postroad:instance", self.instance.as_str());
         }

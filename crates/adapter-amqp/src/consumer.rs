@@ -16,7 +16,6 @@ use postroad_amqp_codec::performative::{Attach, DeliveryTag, SenderSettleMode};
 use postroad_amqp_codec::state::DeliveryState;
 use postroad_amqp_codec::terminus::{Source, TargetKind};
 use postroad_engine_api::{Command, ConsumerKey, Delivery, LinkNo, Resolved, Settlement, TxnNo};
-use postroad_model::compatibility::Behaviour;
 use postroad_model::ineffective::of_source;
 use postroad_model::settings::NamedObjectSettings;
 use std::sync::Arc;
@@ -135,7 +134,7 @@ impl Adapter {
         self.check_address(source.address.as_deref(), |from| {
             of_source(from, source::kind_of(&source.capabilities))
         });
-        match source::read(attach, source, &self.names, self.config.compatibility) {
+        match source::read(attach, source, &self.names) {
             Ok(wanted) => {
                 self.check_source(attach, source, &wanted);
                 let spec = Box::new(wanted.spec.clone());
@@ -268,13 +267,12 @@ impl Adapter {
         let id = link.id;
         let Some((consumer, _)) = link.consumer_mut() else { return };
         self.scratch.clear();
+        let is_activemq = self.names.is_activemq();
         // Applications of ActiveMQ and IBM MQ take the count for attempts that they have made themselves (AK-10).
-        let counts_failures = self.names.is_activemq() || self.is_mqi;
+        let counts_failures = is_activemq || self.is_mqi;
         let count = if counts_failures { delivery.failed_attempts } else { delivery.delivery_count };
-        let has_its_headers = self.names.has(Behaviour::ActiveMqHeaders);
-        let added = if has_its_headers { dead_letter_properties(delivery) } else { Vec::new() };
-        let prefixed =
-            (has_its_headers && !self.is_qpid_jms).then(|| with_prefixed_topics(&delivery.message));
+        let added = if is_activemq { dead_letter_properties(delivery) } else { Vec::new() };
+        let prefixed = (is_activemq && !self.is_qpid_jms).then(|| with_prefixed_topics(&delivery.message));
         let prefixed = prefixed.flatten().map(|message| Delivery { message, ..delivery.clone() });
         let delivery = prefixed.as_ref().unwrap_or(delivery);
         let from = deliver::write_front(
@@ -348,7 +346,7 @@ impl Adapter {
         };
         let outcome = match said {
             Said::Outcome(Settlement::Modified { undeliverable_here: true, .. })
-                if self.names.has(Behaviour::UndeliverableHere) =>
+                if self.names.is_activemq() =>
             {
                 Settlement::Rejected { reason: Some("the consumer reported undeliverable-here".to_owned()) }
             }

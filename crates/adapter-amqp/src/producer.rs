@@ -142,7 +142,7 @@ impl Producer {
         let is_asked = has_capability(&self.target.capabilities, RESOLVE);
         let is_told = |it: &Resolved| self.target.dynamic || it.is_temporary || (is_asked && it.is_queue);
         let properties = resolved.as_ref().and_then(|it| resolved_properties(&self.target.capabilities, it));
-        // The library of release 0.4 learns a default persistence only from this capability.
+        // The MQI library learns from this capability that the target stores every message on disk.
         if is_asked && resolved.as_ref().is_some_and(|it| it.is_persistent) {
             self.target.capabilities.push(Symbol::from_static("postroad:persistent"));
         }

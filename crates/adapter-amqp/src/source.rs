@@ -13,7 +13,6 @@ use postroad_engine_api::{
     CloseMode, ConsumerSource, ConsumerSpec, Expiry, IfOther, Resolved, Settlement, Sharing, Sole,
 };
 use postroad_model::address::{Address, Kind};
-use postroad_model::compatibility::{Behaviour, Compatibility};
 use postroad_model::dialect::Names;
 use postroad_model::settings::{ExpiryPolicy, MqiSettings, NamedObjectSettings, ObjectType, Start};
 
@@ -109,12 +108,7 @@ pub(crate) fn subscription_name(link: &str) -> &str {
 }
 
 /// Reads the attach of a receiving client.
-pub(crate) fn read(
-    attach: &Attach,
-    source: &Source,
-    names: &Names,
-    compatibility: Compatibility,
-) -> Result<Wanted, AmqpError> {
+pub(crate) fn read(attach: &Attach, source: &Source, names: &Names) -> Result<Wanted, AmqpError> {
     let named = place(source, names)?;
     let filters = Filters::read(source.filter.as_ref())?;
     if named.selector.is_some() && filters.selector.is_some() {
@@ -128,12 +122,8 @@ pub(crate) fn read(
         None => Expiry { policy: expiry_policy(source.expiry_policy), timeout: source.timeout },
     };
     let is_queue = names_only_queues(&named.source);
-    // Releases accept one that is no number, so that only gets a warning.
-    let of_rabbitmq = if compatibility.has(Behaviour::AmqpLinkOptions) {
-        priority(attach.properties.as_ref(), RABBITMQ_PRIORITY).unwrap_or(None)
-    } else {
-        None
-    };
+    // A value that is no number only causes a warning.
+    let of_rabbitmq = priority(attach.properties.as_ref(), RABBITMQ_PRIORITY).unwrap_or(None);
     let spec = ConsumerSpec {
         selector: named.selector.or(filters.selector),
         no_local: named.no_local || filters.no_local,
@@ -454,11 +444,7 @@ mod tests {
             let default_outcome = Some(Outcome::Rejected { error: Some(error) });
             let address = Some(String::from("q"));
             let source = Source { address, default_outcome, ..Source::default() };
-            assert_eq!(
-                read(&Attach::default(), &source, &Names::default(), Compatibility::NEWEST).is_ok(),
-                taken,
-                "{len} bytes"
-            );
+            assert_eq!(read(&Attach::default(), &source, &Names::default()).is_ok(), taken, "{len} bytes");
         }
         let mut annotations = Fields::new();
         annotations.insert("note", "x".repeat(2_000));
@@ -468,6 +454,6 @@ mod tests {
             message_annotations: Some(annotations),
         });
         let source = Source { address: Some(String::from("q")), default_outcome, ..Source::default() };
-        assert!(read(&Attach::default(), &source, &Names::default(), Compatibility::NEWEST).is_err());
+        assert!(read(&Attach::default(), &source, &Names::default()).is_err());
     }
 }

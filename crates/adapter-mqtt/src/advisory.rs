@@ -4,7 +4,6 @@ use crate::adapter::Adapter;
 use crate::deliver::topic_in_packet;
 use postroad_adapter::activemq::advisory::{Advisory, is_advisory};
 use postroad_engine_api::{Command, Effect, NETWORK};
-use postroad_model::compatibility::Behaviour;
 use postroad_model::dialect::ADVISORY;
 use postroad_model::name::shorten;
 use postroad_model::refusal::{Code, Refusal};
@@ -18,18 +17,14 @@ fn topic_of(filter: &str) -> &str {
 }
 
 impl Adapter {
-    fn serves_advisories(&self) -> bool {
-        self.names.is_activemq() && self.config.compatibility.has(Behaviour::ActiveMqHeaders)
-    }
-
     /// Whether a stored filter gets advisories.
     pub(crate) fn is_advisory(&self, filter: &str) -> bool {
-        self.serves_advisories() && is_advisory(topic_of(filter))
+        self.names.is_activemq() && is_advisory(topic_of(filter))
     }
 
     /// Refuses an advisory topic in a client's publication, which subscribers would take for the broker's.
     pub(crate) fn check_not_advisory(&self, topic: &str) -> Result<(), Refusal> {
-        if self.serves_advisories() && topic.starts_with("ActiveMQ/Advisory/") {
+        if self.names.is_activemq() && topic.starts_with("ActiveMQ/Advisory/") {
             let text = format!("'{}' is reserved for advisories: publish to another topic", shorten(topic));
             return Err(Refusal::new(Code::NotAuthorized, shorten(topic), text));
         }
@@ -39,10 +34,9 @@ impl Adapter {
     /// Begins the advisories of a filter that the engine has granted, if it has any.
     pub(crate) fn watch(&mut self, filter: &str, commands: &mut Vec<Command>) -> Result<(), Refusal> {
         if self.is_advisory(filter) {
-            let (topic, compatibility) = (topic_of(filter), self.config.compatibility);
+            let topic = topic_of(filter);
             let advisories = self.advisories.get_or_insert_default();
-            let (first, _) =
-                advisories.add(self.conn, &topic.to_owned(), &[topic], compatibility, commands)?;
+            let (first, _) = advisories.add(self.conn, &topic.to_owned(), &[topic], commands)?;
             self.advise(first, commands);
         }
         Ok(())
@@ -59,7 +53,7 @@ impl Adapter {
     }
 
     pub(crate) fn advise_of(&mut self, effect: Effect, commands: &mut Vec<Command>) {
-        let all = self.advisories.as_mut().map(|it| it.of_effect(effect, self.config.compatibility));
+        let all = self.advisories.as_mut().map(|it| it.of_effect(effect));
         self.advise(all.unwrap_or_default(), commands);
     }
 

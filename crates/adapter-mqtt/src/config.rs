@@ -1,7 +1,6 @@
 //! The settings of an adapter: facts about its broker, and limits for its clients.
 
 use crate::traffic::Traffic;
-use postroad_model::compatibility::Compatibility;
 use postroad_wire::Budget;
 use std::sync::Arc;
 
@@ -24,8 +23,6 @@ pub struct AdapterConfig {
     pub show_sender: bool,
     /// Fresh randomness of this start: ids of messages and of nameless clients are made of it.
     pub seed: u64,
-    /// The release whose behaviour the broker has.
-    pub compatibility: Compatibility,
     /// The counters of all connections.
     pub traffic: Arc<Traffic>,
 }
@@ -41,7 +38,6 @@ impl Default for AdapterConfig {
             unfinished: Budget::new(64 << 20),
             show_sender: false,
             seed: 0,
-            compatibility: Compatibility::default(),
             traffic: Arc::default(),
         }
     }

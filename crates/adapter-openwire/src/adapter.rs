@@ -13,7 +13,6 @@ use bytes::{Buf, BytesMut};
 use postroad_adapter::activemq::advisory::Advisories;
 use postroad_adapter::{Management, ProtocolAdapter};
 use postroad_engine_api::{Command, ConnId, Effect, LinkNo};
-use postroad_model::compatibility::Compatibility;
 use postroad_model::dialect::{Dialect, Names};
 use postroad_model::login::{Farewell, Login, LoginRequest};
 use postroad_model::refusal::{Code, Refusal};
@@ -48,8 +47,6 @@ pub struct AdapterConfig {
     pub max_message: usize,
     /// Memory for frames that have come in part.
     pub unfinished: Arc<Budget>,
-    /// The release whose behaviour clients get.
-    pub compatibility: Compatibility,
     /// Statistics requests, scheduler management and the deletion of destinations are served.
     pub serves_tools: bool,
 }
@@ -137,8 +134,7 @@ impl Adapter {
             beats: Beats::new(now_ms, config.open_timeout_ms),
             unfinished: Share::of(&config.unfinished),
             undecoded: 0,
-            names: Names::new(Dialect::ActiveMq, &config.dead_letter_queue.as_str().into())
-                .at(config.compatibility),
+            names: Names::new(Dialect::ActiveMq, &config.dead_letter_queue.as_str().into()),
             config,
             peer: Peer::at(peer_address),
             has_failed: false,

@@ -44,8 +44,7 @@ impl Adapter {
     ) -> Result<Progress, Fault> {
         let watcher = (id.session, id.value);
         let topics: Vec<_> = topics.iter().map(|topic| topic.name.as_str()).collect();
-        let (first, link) =
-            self.advisories.add(self.conn, &watcher, &topics, self.config.compatibility, commands)?;
+        let (first, link) = self.advisories.add(self.conn, &watcher, &topics, commands)?;
         self.consumers.watchers.insert(watcher, id.clone());
         first.into_iter().for_each(|it| self.advise(it));
         let Some(link) = link else { return Ok(Progress::Done) };
@@ -60,10 +59,7 @@ impl Adapter {
 
     pub(crate) fn advise_of(&mut self, effect: Effect) {
         let waiting = if let Effect::Seen { link, .. } = effect { self.closing.remove(&link) } else { None };
-        self.advisories
-            .of_effect(effect, self.config.compatibility)
-            .into_iter()
-            .for_each(|it| self.advise(it));
+        self.advisories.of_effect(effect).into_iter().for_each(|it| self.advise(it));
         self.respond(waiting.unwrap_or_default());
     }
 

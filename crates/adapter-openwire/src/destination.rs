@@ -99,7 +99,7 @@ impl AdapterConfig {
 
     /// The destination of a stored name, without the escapes that a client does not write (DIA-7).
     pub(crate) fn as_written(&self, name: &str, is_topic: bool) -> Destination {
-        self.destination_of(&dialect::as_written(name, is_topic, self.compatibility), is_topic)
+        self.destination_of(&dialect::as_written(name, is_topic), is_topic)
     }
 
     /// The destination that has this name for all protocols.

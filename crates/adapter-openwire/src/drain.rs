@@ -5,7 +5,6 @@ use crate::link::{digest_of, filter_of, ids_of};
 use crate::message::Stored;
 use bytes::BytesMut;
 use postroad_engine_api::{Backlog, Drained};
-use postroad_model::compatibility::Compatibility;
 use postroad_model::id::digest;
 use postroad_model::refusal::{Code, Refusal};
 use postroad_openwire::{Destination, Message, Primitive, Structure};
@@ -30,8 +29,6 @@ pub fn drained(
         open_timeout_ms: None,
         max_message,
         unfinished,
-        // Only deliveries depend on it.
-        compatibility: Compatibility::NEWEST,
     };
     let bad = |text: String| Refusal::new(Code::BadMessage, "frames", text);
     let (mut frames, mut messages) = (BytesMut::from(frames), Vec::new());

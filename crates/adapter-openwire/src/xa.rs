@@ -5,7 +5,6 @@ use crate::adapter::{Adapter, Progress, Reply};
 use crate::fault::{Fault, required};
 use crate::transaction::{Name, TxnKey};
 use postroad_engine_api::{Command, TxnEnd, XaAnswer, XaError, XaOrder, Xid};
-use postroad_model::compatibility::Behaviour;
 use postroad_openwire::{DataArrayResponse, IntegerResponse, TransactionInfo, XaTransactionId};
 
 /// Bytes of each of the two ids of an Xid. The specification allows 64, and some managers take more.
@@ -91,13 +90,10 @@ impl Adapter {
             return;
         }
         let text = "its connection was lost, and the client does not resend acknowledgements";
-        let is_rolled_back = self.config.compatibility.has(Behaviour::ResentXa);
-        if is_rolled_back {
-            self.transactions.spoil(txn, &Fault::xa(XaError::RolledBack, text));
-        }
+        self.transactions.spoil(txn, &Fault::xa(XaError::RolledBack, text));
         if !std::mem::replace(&mut resent.is_reported, true) {
             let (peer, client) = (&self.peer.address, &self.peer.client_id);
-            tracing::warn!(%peer, %client, is_rolled_back, "an XA transaction was resent after a reconnect, and may lack acknowledgements: add maxReconnectAttempts=0 to the client's failover URL");
+            tracing::warn!(%peer, %client, "an XA transaction was resent after a reconnect, and may lack acknowledgements, so it is rolled back: add maxReconnectAttempts=0 to the client's failover URL");
         }
     }
 

@@ -34,7 +34,6 @@ fn adapter(conn: u64) -> Adapter {
         shares_dead_letters: false,
         serves_tools: false,
         anonymous: true,
-        compatibility: postroad_model::compatibility::Compatibility::NEWEST,
         open_timeout_ms: Some(10_000),
         max_message: MAX_MESSAGE,
         unfinished: Budget::new(4 << 20),
@@ -115,7 +114,7 @@ fn remove(object: impl Into<Structure>) -> Structure {
 
 impl World {
     fn new() -> Self {
-        Self::with(BrokerSettings::newest())
+        Self::with(BrokerSettings::default())
     }
 
     fn with(settings: BrokerSettings) -> Self {
@@ -636,7 +635,7 @@ fn a_topic_that_a_wildcard_of_its_consumer_has_too_arrives_once() {
 
 #[test]
 fn only_a_consumer_with_the_default_prefetch_gets_that_of_its_queue() {
-    let mut settings = BrokerSettings::newest();
+    let mut settings = BrokerSettings::default();
     settings.defaults.queue.default_prefetch = Some(1);
     let mut world = World::with(settings);
     world.say(&[send(message("a", 1)), send(message("a", 2)), send(message("a", 3))]);

@@ -9,7 +9,6 @@ use crate::subscribe::Subscriptions;
 use bytes::{Bytes, BytesMut};
 use postroad_adapter::{Management, ProtocolAdapter};
 use postroad_engine_api::{Command, ConnId, Effect};
-use postroad_model::compatibility::Compatibility;
 use postroad_model::dialect::Names;
 use postroad_model::ineffective::Warnings;
 use postroad_model::login::{Farewell, Login, LoginRequest};
@@ -53,8 +52,6 @@ pub struct AdapterConfig {
     pub seed: u64,
     /// Gives the milliseconds since 1970, for the creation time of messages.
     pub wall_clock: fn() -> i64,
-    /// The release whose behaviour the broker has.
-    pub compatibility: Compatibility,
     /// Whether the broker answers at ActiveMQ's management destinations.
     pub serves_tools: bool,
 }
@@ -365,7 +362,7 @@ impl ProtocolAdapter for Adapter {
                 if let Effect::Seen { link, .. } = effect {
                     self.answered(Answer::Link(link));
                 }
-                let advisories = self.subscriptions.advisories.of_effect(effect, self.config.compatibility);
+                let advisories = self.subscriptions.advisories.of_effect(effect);
                 self.advise(advisories, commands);
             }
             Effect::LinkClosed { link, .. } | Effect::SubscriptionDeleted { link, .. } => {

@@ -28,9 +28,7 @@ impl Adapter {
             ));
         }
         let watcher = self.subscriptions.add(Subscription { mode: Mode::Advisory, ..subscription });
-        let (conn, compatibility) = (self.conn, self.config.compatibility);
-        let (first, link) =
-            self.subscriptions.advisories.add(conn, &watcher.0, topics, compatibility, commands)?;
+        let (first, link) = self.subscriptions.advisories.add(self.conn, &watcher.0, topics, commands)?;
         self.advise(first, commands);
         Ok(link.map_or(Progress::Done, |link| Progress::Asked(Answer::Link(link))))
     }

@@ -4,7 +4,6 @@ use crate::adapter::{Adapter, Progress};
 use crate::receipts::MAX_NAME;
 use crate::send::Sending;
 use postroad_engine_api::{Client, CloseMode, Command, ProducerTarget};
-use postroad_model::compatibility::Behaviour;
 use postroad_model::login::{ANONYMOUS, LoginRequest, Password};
 use postroad_stomp::{Frame, Version};
 
@@ -144,14 +143,10 @@ impl Adapter {
         self.stage = Stage::Open;
         let beats = format!("{BEAT_MS},{BEAT_MS}");
         // Libraries such as stomp-php choose their headers by the product that they find here.
-        let server = if self.names.has(Behaviour::ActiveMqHeaders) {
-            "postroad (ActiveMQ dialect)"
-        } else {
-            "postroad"
-        };
+        let server = if self.names.is_activemq() { "postroad (ActiveMQ dialect)" } else { "postroad" };
         let answer = Frame::new("CONNECTED").with("server", server).with("session", self.client.clone());
         let mut answer = match self.version {
-            Version::V10 if self.names.has(Behaviour::ActiveMqHeaders) => answer.with("version", "1.0"),
+            Version::V10 if self.names.is_activemq() => answer.with("version", "1.0"),
             Version::V10 => answer,
             version => answer.with("version", version.as_str()).with("heart-beat", beats),
         };

@@ -8,7 +8,6 @@ use crate::subscribe::{Mode, Subscription, Subscriptions};
 use postroad_adapter::activemq::enlisted::Enlisted;
 use postroad_adapter::{Draft, id_text, schedule};
 use postroad_engine_api::{Command, Delivery, LinkNo, Settlement, TxnNo};
-use postroad_model::compatibility::Behaviour;
 use postroad_stomp::{Frame, Version};
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
@@ -22,8 +21,7 @@ impl Adapter {
             // The subscription ends, and the message goes back.
             return;
         }
-        let has_its_headers = self.names.has(Behaviour::ActiveMqHeaders);
-        let mut draft = Draft::read(&delivery.message, has_its_headers);
+        let mut draft = Draft::read(&delivery.message, self.names.is_activemq());
         let number =
             format!("ack:{}:{}:{:x}-{:x}", delivery.link.0, delivery.tag, self.config.seed, self.conn.0);
         // Versions before 1.2 acknowledge by the message-id, so it must come back as it is, and look like no number.
@@ -42,7 +40,7 @@ impl Adapter {
         };
         let replaced = id.take_if(|id| is_taken(id));
         let id = id.filter(is_usable);
-        let destination = subscription.destination_of(delivery, &self.names, self.config.compatibility);
+        let destination = subscription.destination_of(delivery, &self.names);
         let mut frame = subscription.message(destination, id.as_ref().unwrap_or(&number));
         frame.headers.extend(replaced.map(|id| (SENDERS_ID.to_owned(), id)));
         subscription.delivered += 1;
@@ -59,10 +57,8 @@ impl Adapter {
             draft.expires_at.get_or_insert(0);
         }
         if self.names.is_activemq() {
-            transform(&mut draft, &delivery.message, subscription.transformation.as_deref(), has_its_headers);
-        }
-        if has_its_headers {
-            fill_as_activemq(&mut frame, delivery, draft, self.config.compatibility);
+            transform(&mut draft, &delivery.message, subscription.transformation.as_deref());
+            fill_as_activemq(&mut frame, delivery, draft);
         } else {
             fill(&mut frame, delivery, draft);
         }
@@ -97,10 +93,7 @@ impl Adapter {
             return Ok(Progress::Done);
         }
         // In ActiveMQ a NACK rejects one message, also with `ack:client`.
-        let rejects_one = frame.command == "NACK"
-            && self.names.is_activemq()
-            && self.config.compatibility.has(Behaviour::StompNackRejects)
-            && !is_set(frame, "requeue");
+        let rejects_one = frame.command == "NACK" && self.names.is_activemq() && !is_set(frame, "requeue");
         let from = if subscription.mode == Mode::Cumulative && !rejects_one { 0 } else { last };
         let outcome = match frame.command.as_str() {
             "ACK" => Settlement::Accepted,
@@ -109,9 +102,7 @@ impl Adapter {
             }
             _ => Settlement::Modified { failed: true, undeliverable_here: false, annotations: None },
         };
-        if let Some(txn) =
-            txn.filter(|_| frame.command == "ACK" && self.names.has(Behaviour::StompAbortKeeps))
-        {
+        if let Some(txn) = txn.filter(|_| frame.command == "ACK" && self.names.is_activemq()) {
             self.subscriptions.enlist((link, from..=last), txn, commands);
             return Ok(Progress::Done);
         }

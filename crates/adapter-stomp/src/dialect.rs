@@ -5,7 +5,6 @@ use crate::fault::{Fault, is_cleared, is_set, number};
 use postroad_adapter::Destination;
 use postroad_engine_api::{ConsumerSpec, Sharing};
 use postroad_model::address::{Address, Kind};
-use postroad_model::compatibility::{Behaviour, Compatibility};
 use postroad_model::dialect::{ConsumerOptions, Names, Source};
 use postroad_stomp::Frame;
 
@@ -49,13 +48,11 @@ pub(crate) fn consumer(
     (sources, options): (&[Source], &ConsumerOptions),
     user: &str,
     is_nameless: bool,
-    compatibility: Compatibility,
 ) -> Result<ConsumerSpec, Fault> {
     let mut spec = ConsumerSpec {
         selector: options.selector.clone().or_else(|| frame.header("selector").map(str::to_owned)),
         no_local: options.no_local || is_set(frame, "activemq.noLocal") || is_set(frame, "no-local"),
-        skips_retained: options.skips_retained
-            || (compatibility.has(Behaviour::StompHeaders) && is_cleared(frame, "activemq.retroactive")),
+        skips_retained: options.skips_retained || is_cleared(frame, "activemq.retroactive"),
         is_retroactive: options.is_retroactive || is_set(frame, "activemq.retroactive"),
         browse: is_set(frame, "browser"),
         priority: number(frame, &["activemq.priority", "x-priority"])?.or(options.priority).unwrap_or(0),

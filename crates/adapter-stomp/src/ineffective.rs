@@ -4,7 +4,6 @@ use crate::adapter::Adapter;
 use crate::fault::{Fault, is_set};
 use crate::message::timestamp;
 use postroad_adapter::activemq::xstream::Format;
-use postroad_model::compatibility::Behaviour;
 use postroad_model::ineffective::{Advice, VIRTUAL_HOSTS};
 use postroad_stomp::Frame;
 
@@ -161,7 +160,7 @@ impl Adapter {
     /// Refuses such headers of a SEND or SUBSCRIBE, or warns of each once.
     pub(crate) fn check_headers(&mut self, frame: &Frame) -> Result<(), Fault> {
         for (name, value) in &frame.headers {
-            if matches!(name.as_str(), "ttl" | "expiration") && self.names.has(Behaviour::ActiveMqHeaders) {
+            if matches!(name.as_str(), "ttl" | "expiration") && self.names.is_activemq() {
                 self.warn_of((
                     "ttl, expiration",
                     "the ActiveMQ dialect treats these headers as ordinary properties: use the 'expires' header",

@@ -9,7 +9,6 @@ use postroad_adapter::{Body, Destination, Draft, Note, id_of, id_text};
 use postroad_amqp_codec::message::MessageId;
 use postroad_engine_api::Delivery;
 use postroad_model::annotations::Delay;
-use postroad_model::compatibility::{Behaviour, Compatibility};
 use postroad_model::message::{Message, UNTYPED};
 use postroad_stomp::Frame;
 
@@ -54,10 +53,7 @@ pub(crate) fn draft(
     destinations: &Destinations,
     fallback_id: [u8; 16],
     now: i64,
-    compatibility: Compatibility,
 ) -> Result<Draft, Fault> {
-    let maps_headers = compatibility.has(Behaviour::StompHeaders);
-    let mapped = |name| if maps_headers { frame.header(name) } else { None };
     let text = |name| frame.header(name).map(str::to_owned);
     let until = number(frame, &["AMQ_SCHEDULED_TIME"])?.map(Delay::Until);
     let delay = number(frame, &["AMQ_SCHEDULED_DELAY"])?.map(Delay::For);
@@ -75,13 +71,13 @@ pub(crate) fn draft(
     let foreign = text("reply-to").filter(|_| destinations.find(frame, "reply-to").is_err());
     let notes = [
         foreign.map(|name| (REPLY_TO, Note::Binary(name.into()))),
-        (maps_headers && !properties.is_empty()).then_some((UNTYPED, Note::Number(1))),
+        (!properties.is_empty()).then_some((UNTYPED, Note::Number(1))),
     ];
     let mut draft = Draft {
         to,
-        body: body_of(frame, maps_headers),
+        body: body_of(frame),
         content_type: text("content-type"),
-        content_encoding: mapped("content-encoding").map(str::to_owned),
+        content_encoding: text("content-encoding"),
         reply_to: destinations.reply_to(frame),
         correlation_id: frame.header("correlation-id").map(id_of),
         message_id: Some(frame.header("message-id").map_or(MessageId::Uuid(fallback_id), id_of)),
@@ -93,29 +89,26 @@ pub(crate) fn draft(
         expires_at: number(frame, &["expires"])?,
         delay: until.or(delay.filter(|delay| *delay != Delay::For(0))),
         group: text("JMSXGroupID"),
-        created_at: mapped("timestamp").and_then(timestamp).or(maps_headers.then_some(now)),
+        created_at: frame.header("timestamp").and_then(timestamp).or(Some(now)),
         // It is a property, too, so that selectors find it under both names.
         subject: text("type"),
         ..Draft::default()
     };
-    if maps_headers {
-        draft.read_group_properties();
-    }
+    draft.read_group_properties();
     Ok(draft)
 }
 
-/// Adds the meaning that a SEND has in ActiveMQ. `has_its_headers` is [`Behaviour::ActiveMqHeaders`].
-pub(crate) fn read_as_activemq(frame: &Frame, draft: &mut Draft, has_its_headers: bool) -> Result<(), Fault> {
+/// Adds the meaning that a SEND has in ActiveMQ.
+pub(crate) fn read_as_activemq(frame: &Frame, draft: &mut Draft) -> Result<(), Fault> {
     let is_counted = frame.header("content-length").is_some();
-    if has_its_headers && is_counted && frame.header("amq-msg-type").is_none() {
+    if is_counted && frame.header("amq-msg-type").is_none() {
         draft.body = Body::Data(frame.body.clone());
     }
-    let is_bare = |name: &&str| has_its_headers && !name.is_empty() && !name.starts_with('/');
+    let is_bare = |name: &&str| !name.is_empty() && !name.starts_with('/');
     if let Some(name) = frame.header("reply-to").filter(is_bare) {
         draft.notes.push((REPLY_TO, Note::Binary(name.to_owned().into())));
     }
-    for (name, value) in frame.headers.iter().filter(|(name, _)| has_its_headers && !name.starts_with("JMSX"))
-    {
+    for (name, value) in frame.headers.iter().filter(|(name, _)| !name.starts_with("JMSX")) {
         if set_jms_header(draft, name, value)? {
             draft.properties.retain(|(known, _)| known != name);
             draft.notes.retain(|(note, _)| name != "JMSReplyTo" || *note != REPLY_TO);
@@ -141,12 +134,12 @@ fn set(draft: &mut Draft, name: &str, value: String) {
 }
 
 /// Writes a map in the format that its subscriber, or else its sender, has asked for. Without either, a statistics reply is XML.
-pub(crate) fn transform(draft: &mut Draft, message: &Message, asked: Option<&str>, has_its_headers: bool) {
+pub(crate) fn transform(draft: &mut Draft, message: &Message, asked: Option<&str>) {
     if matches!(draft.body, Body::Data(_)) {
         return;
     }
     let sent = || draft.properties.iter().find(|(name, _)| name == TRANSFORMATION).map(|(_, it)| it.as_str());
-    let is_reply = has_its_headers && draft.subject.as_deref() == Some(JMS_TYPE);
+    let is_reply = draft.subject.as_deref() == Some(JMS_TYPE);
     let format = asked.or_else(sent).and_then(Format::of).or(is_reply.then_some(Format::Xml));
     if let Some((format, text)) = format.and_then(|format| Some((format, write_map(message, format)?))) {
         draft.body = Body::Text(text);
@@ -157,15 +150,10 @@ pub(crate) fn transform(draft: &mut Draft, message: &Message, asked: Option<&str
 }
 
 /// As [`fill`], with the headers that ActiveMQ would write.
-pub(crate) fn fill_as_activemq(
-    frame: &mut Frame,
-    delivery: &Delivery,
-    mut draft: Draft,
-    compatibility: Compatibility,
-) {
+pub(crate) fn fill_as_activemq(frame: &mut Frame, delivery: &Delivery, mut draft: Draft) {
     let queue = frame.header("destination").and_then(|name| name.strip_prefix("/queue/"));
     let to = Some(draft.to.name.as_str()).filter(|to| !to.is_empty());
-    if let Some(original) = original_destination(delivery, to, queue, compatibility) {
+    if let Some(original) = original_destination(delivery, to, queue) {
         set(&mut draft, "original-destination", text_of(&original));
     }
     for (name, value) in dead_letter_properties(delivery) {
@@ -195,10 +183,9 @@ pub(crate) fn timestamp(text: &str) -> Option<i64> {
 }
 
 /// As ActiveMQ has it: a client that counts the bytes sends bytes, unless it says that they are text.
-fn body_of(frame: &Frame, ignores_case: bool) -> Body {
+fn body_of(frame: &Frame) -> Body {
     let is_text = match frame.header("amq-msg-type") {
-        Some(kind) if ignores_case => kind.eq_ignore_ascii_case("text"),
-        Some(kind) => kind == "text",
+        Some(kind) => kind.eq_ignore_ascii_case("text"),
         None => {
             frame.header("content-length").is_none()
                 || frame.header("content-type").is_some_and(|kind| kind.starts_with("text/"))

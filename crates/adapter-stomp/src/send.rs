@@ -9,7 +9,6 @@ use crate::receipts::Answer;
 use postroad_adapter::Destination;
 use postroad_engine_api::{Command, CompositeSend, LinkNo, ProducerKey, Publication, TxnEnd, TxnNo};
 use postroad_model::address::Address;
-use postroad_model::compatibility::Behaviour;
 use postroad_model::dialect::check_copies;
 use postroad_model::message::Incoming;
 use postroad_model::refusal::Code;
@@ -102,7 +101,7 @@ impl Adapter {
             None => self.convert(frame, to, id)?,
         });
         message.may_mean_topic =
-            !(self.names.has(Behaviour::LiteralNames) || frame.header("destination").is_some_and(has_kind));
+            !(self.names.is_activemq() || frame.header("destination").is_some_and(has_kind));
         message.is_unanswered = frame.header("receipt").is_none();
         commands.extend(declaration);
         self.submit(frame, Command::Publish { producer, tag, message, settled: false, txn }, commands)
@@ -111,26 +110,19 @@ impl Adapter {
     /// The message of a SEND for one destination. `id` is its message-id if it brings none.
     pub(crate) fn convert(&self, frame: &Frame, to: Destination, id: [u8; 16]) -> Result<Incoming, Fault> {
         let now = (self.config.wall_clock)();
-        let mut draft = draft(frame, to, &self.destinations, id, now, self.config.compatibility)?;
-        let has_its_headers = self.names.has(Behaviour::ActiveMqHeaders);
-        // In ActiveMQ these are properties of the application.
-        if !has_its_headers {
-            draft.ttl_ms = number(frame, &["ttl", "expiration"])?;
-        }
+        let mut draft = draft(frame, to, &self.destinations, id, now)?;
         if self.names.is_activemq() {
-            read_as_activemq(frame, &mut draft, has_its_headers)?;
+            read_as_activemq(frame, &mut draft)?;
+        } else {
+            // In ActiveMQ these are properties of the application.
+            draft.ttl_ms = number(frame, &["ttl", "expiration"])?;
         }
         Ok(draft.into_scheduled()?)
     }
 
     /// The same for an address that the dialect has read. The message keeps the name as its sender wrote it.
     fn convert_for(&self, frame: &Frame, address: &Address, id: [u8; 16]) -> Result<Incoming, Fault> {
-        let to = if self.names.has(Behaviour::LiteralNames) {
-            Destination::written_at(address, self.config.compatibility)
-        } else {
-            Destination::at(address.clone())
-        };
-        let message = self.convert(frame, to, id)?;
+        let message = self.convert(frame, Destination::written_at(address), id)?;
         Ok(Incoming { to: Some(address.to_string()), ..message })
     }
 

@@ -12,7 +12,6 @@ use postroad_adapter::activemq::advisory::{Advisories, advisory_topics};
 use postroad_adapter::activemq::enlisted::Enlisted;
 use postroad_engine_api::{CloseMode, Command, ConnId, ConsumerKey, Delivery, Leftover, LinkNo, TxnNo};
 use postroad_model::address::Address;
-use postroad_model::compatibility::{Behaviour, Compatibility};
 use postroad_model::dialect::{Names, Source};
 use postroad_stomp::{Frame, Version};
 use std::collections::{BTreeMap, BTreeSet};
@@ -68,24 +67,19 @@ impl Subscription {
     }
 
     /// The `destination` header of a delivery: its topic, its queue if there are several, or the name as the client wrote it.
-    pub(crate) fn destination_of(
-        &self,
-        delivery: &Delivery,
-        names: &Names,
-        compatibility: Compatibility,
-    ) -> String {
+    pub(crate) fn destination_of(&self, delivery: &Delivery, names: &Names) -> String {
         let part = delivery.source.as_deref();
         let Some(source) = self.sources.get(part.map_or(0, |part| part.index)) else {
             return self.destination.clone();
         };
         match (&delivery.annotations.topic, part) {
             (Some(topic), _) if dialect::is_topic(source) && names.is_activemq() => {
-                text_of(&Destination::written(topic, false, compatibility))
+                text_of(&Destination::written(topic, false))
             }
             (Some(topic), _) if dialect::is_topic(source) => format!("/topic/{topic}"),
             (_, Some(part)) => {
                 let address = Address { name: part.name.to_string(), ..source.address.clone() };
-                text_of(&Destination::written_at(&address, compatibility))
+                text_of(&Destination::written_at(&address))
             }
             (_, None) => self.destination.clone(),
         }
@@ -229,7 +223,7 @@ impl Adapter {
             destination: destination.to_owned(),
             hides_id: self.version == Version::V10
                 && frame.header("id").is_none()
-                && self.names.has(Behaviour::ActiveMqHeaders),
+                && self.names.is_activemq(),
             transformation: frame
                 .header("transformation")
                 .filter(|_| self.names.is_activemq())
@@ -242,13 +236,7 @@ impl Adapter {
             return self.watch(frame, &topics, subscription, commands);
         }
         let (sources, options) = dialect::sources(&self.names, &from)?;
-        let mut spec = dialect::consumer(
-            frame,
-            (&sources, &options),
-            &self.user,
-            self.is_nameless,
-            self.config.compatibility,
-        )?;
+        let mut spec = dialect::consumer(frame, (&sources, &options), &self.user, self.is_nameless)?;
         let mode = match frame.header("ack").unwrap_or("auto") {
             _ if spec.browse => Mode::Browse,
             "auto" => Mode::Auto,
@@ -257,7 +245,7 @@ impl Adapter {
             other => return Err(Fault::value("ack", other, "use auto, client or client-individual")),
         };
         spec.presettled = matches!(mode, Mode::Auto | Mode::Browse);
-        spec.holds_many = self.names.has(Behaviour::StompAbortKeeps);
+        spec.holds_many = self.names.is_activemq();
         let prefetch = dialect::prefetch(frame, &options)?;
         spec.prefetch = u32::try_from(prefetch).unwrap_or(u32::MAX);
         for source in &sources {
@@ -292,7 +280,7 @@ impl Adapter {
         subscription.give_credit(commands);
         let has_receipt = self.receipts.id_of(Answer::Link(link)).is_some();
         self.answered(Answer::Link(link));
-        if has_receipt && self.names.has(Behaviour::ActiveMqHeaders) {
+        if has_receipt && self.names.is_activemq() {
             self.pause_output();
         }
     }
@@ -315,7 +303,7 @@ impl Adapter {
         let deletes = durable.is_some() || is_durable_queue(frame);
         if let Some(link) = attached {
             if let Some(name) = frame.header("activemq.subscriptionName")
-                && self.names.has(Behaviour::ActiveMqHeaders)
+                && self.names.is_activemq()
                 && subscriptions.all.get(&link).is_some_and(|it| subscriptions.link_of(&it.id) == Some(link))
             {
                 return Err(Fault::InUse(postroad_model::name::shorten(name)));

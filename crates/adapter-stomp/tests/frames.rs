@@ -7,7 +7,6 @@ use postroad_adapter_fixture::Broker;
 use postroad_adapter_stomp::ProtocolAdapter;
 use postroad_adapter_stomp::{Adapter, AdapterConfig};
 use postroad_engine::ConnId;
-use postroad_model::compatibility::Compatibility;
 use postroad_model::settings::BrokerSettings;
 use postroad_stomp::{Decoder, Frame, Version};
 use postroad_wire::Budget;
@@ -32,7 +31,6 @@ fn adapter(conn: u64, now: u64) -> Adapter {
         unfinished,
         seed: 1,
         wall_clock: || 0,
-        compatibility: Compatibility::NEWEST,
         serves_tools: false,
     };
     Adapter::new(ConnId(conn), Arc::new(config), "test".into(), now)
@@ -41,7 +39,7 @@ fn adapter(conn: u64, now: u64) -> Adapter {
 impl World {
     fn new() -> Self {
         let broker =
-            Broker::new(BrokerSettings { auto_create_queues: vec![">".into()], ..BrokerSettings::newest() });
+            Broker::new(BrokerSettings { auto_create_queues: vec![">".into()], ..BrokerSettings::default() });
         let mut world = Self { adapter: adapter(0, broker.now), broker, conn: 0, input: BytesMut::new() };
         world.reconnect();
         world

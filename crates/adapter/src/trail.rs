@@ -84,7 +84,7 @@ impl<'a> Trail<'a> {
     }
 
     /// The trail with the place from which a bridge sends the message. The digest of the network's links, if there is one, stands in a
-    /// second copy of the place, which release 0.3 ignores.
+    /// second copy of the place.
     #[must_use]
     pub fn sent_from(self, place: &str, topology: Option<NonZeroU64>) -> String {
         match topology {

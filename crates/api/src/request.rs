@@ -141,8 +141,6 @@ pub enum Origin {
     Local,
     /// At another broker, where it has these permissions.
     Peer(std::sync::Arc<postroad_access::Grants>),
-    /// At a broker before 0.5, which sends only `USER@BROKER`.
-    OlderPeer,
 }
 
 /// One request of an operator.

@@ -306,13 +306,15 @@ pub struct MemberView {
     pub disk_full: bool,
     pub priority: Option<u8>,
     pub version: Option<String>,
+    /// Whether the member is refused because it runs a release before 0.7, or 0.7 at a lower `compatibility`.
+    pub too_old: bool,
     /// Highest journal format level (record level) that the member can read.
     pub level: Option<u8>,
     /// Whether the member's message counts differ from the leader's, which indicates inconsistent data.
     pub differs: bool,
     /// Host of a duplicate process that is trying to connect with this member's identity, if any.
     pub twin: Option<std::net::IpAddr>,
-    /// The member's own latest report. Members before release 0.6 send none.
+    /// The member's own latest report.
     pub health: Option<MemberHealth>,
     /// For the leader: estimated number of non-persistent messages that a planned handover would lose.
     pub lost_by_handover: u64,
@@ -371,7 +373,7 @@ pub struct Concerns {
     pub damage: Option<String>,
     /// Settings in which the member's configuration file differs from the cluster's.
     pub file_differs: Option<Vec<String>>,
-    /// Milliseconds until the member's certificate expires, or 0 if it has expired. Members before release 0.7 do not report it.
+    /// Milliseconds until the member's certificate expires, or 0 if it has expired.
     pub certificate_left_ms: Option<u64>,
     /// Whether the member's certificate files have changed and can't be used, so that its next start would fail.
     pub certificate_unusable: bool,

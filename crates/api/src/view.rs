@@ -538,7 +538,7 @@ pub struct LinkView {
 pub struct LineView {
     /// Highest recent rate to the peer, in bytes per second. It is the capacity of the line only after the line was full.
     pub bytes_per_second: u64,
-    /// Round-trip time without queueing, in milliseconds. Null for a peer before release 0.7.
+    /// Round-trip time without queueing, in milliseconds.
     pub round_trip_ms: Option<u64>,
     /// Maximum number of bytes in flight to the peer.
     pub window_bytes: u64,
@@ -828,11 +828,11 @@ pub struct StatusView {
     pub name: String,
     /// Unique id of the broker.
     pub broker_id: String,
-    /// The value of `[broker] compatibility` in effect, such as `0.3`.
+    /// Always `0.7`. The command line of release 0.7 selects its behaviour by this value.
     pub compatibility: String,
     /// Format level of the broker's journal records, which determines the releases that can read them.
     pub record_level: u8,
-    /// The oldest release that can open the broker's data, such as `0.4`.
+    /// The oldest release that can open the broker's data, such as `0.7`.
     pub oldest_release: String,
     /// Whether messages are refused because there are fewer voters than `[cluster] min_voters`.
     pub lacks_voters: bool,

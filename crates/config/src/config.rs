@@ -5,7 +5,6 @@ use crate::names::Names;
 use crate::telemetry::{LogSettings, TraceSettings};
 use ipnet::IpNet;
 use postroad_api::Written;
-use postroad_model::compatibility::Compatibility;
 use postroad_model::definition::UserSettings;
 use postroad_model::fields::Settings;
 use postroad_model::refusal::Refusal;
@@ -31,8 +30,6 @@ const KEEP_DELETED: u64 = 24 * 3_600_000;
 pub struct Config {
     /// True when the broker was started without a file: it then says so.
     pub development: bool,
-    /// The settings come from `serve --preset`, whose compatibility is only a lower bound.
-    pub has_preset: bool,
     /// `serve --isolated`: no client and no neighbour is served. No file sets it.
     pub is_isolated: bool,
     /// The file, if the configuration was loaded from one.
@@ -90,8 +87,6 @@ pub struct Overrides {
     pub listeners: Vec<Listener>,
     /// `--allow-open-remote`.
     pub allow_open_remote: bool,
-    /// `--compatibility`.
-    pub compatibility: Option<Compatibility>,
 }
 
 impl Config {
@@ -138,7 +133,6 @@ impl Config {
     pub(crate) fn with_file(broker_name: &str) -> Self {
         Self {
             development: false,
-            has_preset: false,
             is_isolated: false,
             file: None,
             data_dir: PathBuf::from(DEFAULT_DATA_DIR),

@@ -54,6 +54,10 @@ pub struct Diagnostic {
     snippet: Snippet,
 }
 
+/// The advice for a `compatibility` value below 0.7, wherever it is set.
+pub const OLDER_COMPATIBILITY_ADVICE: &str =
+    "read 'Action needed' for release 0.8 in CHANGELOG.md, then remove the setting";
+
 /// The part of a line that is shown, and what of it is underlined (characters from 0).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Snippet {
@@ -172,13 +176,11 @@ pub(crate) struct Sink<'t> {
     found: RefCell<Vec<(Span, Diagnostic)>>,
     /// The keys that the readers ask for. They are collected only for the reference.
     pub(crate) declared: Option<RefCell<Vec<crate::reference::Declared>>>,
-    /// The value that `[broker]` names. It decides how patterns are read.
-    pub(crate) compatibility: std::cell::Cell<postroad_model::compatibility::Compatibility>,
 }
 
 impl<'t> Sink<'t> {
     pub(crate) fn new(source: Source<'t>) -> Self {
-        Self { source, found: RefCell::default(), declared: None, compatibility: std::cell::Cell::default() }
+        Self { source, found: RefCell::default(), declared: None }
     }
 
     pub(crate) fn error(&self, code: Code, at: Span, message: impl Into<String>, advice: impl Into<String>) {

@@ -78,12 +78,9 @@ pub(crate) fn in_force(started: &Config, reloaded: &Config) -> Members {
     if started.is_bare() {
         tables.insert("auto_create".to_owned(), json!({ "enabled": true }));
     }
-    if let Some(compatibility) = started.broker.compatibility {
-        let written = &mut tables.entry("broker").or_insert_with(|| json!({}))["compatibility"];
-        let is_variable = written.as_str().is_some_and(|text| text.contains(variables::OPEN));
-        if !is_variable || started.overrides.compatibility.is_some() {
-            *written = json!(compatibility);
-        }
+    // The key has no effect.
+    if let Some(Value::Object(broker)) = tables.get_mut("broker") {
+        broker.remove("compatibility");
     }
     // Without a file, these come from flags and variables.
     if started.development {

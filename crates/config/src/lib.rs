@@ -44,7 +44,7 @@ pub use config::{
     LimitSettings, Listener, ListenerOptions, Overrides, Password, Protocol, SecurityMode, SecuritySettings,
     StorageSettings, TlsSettings, ToolSettings, User,
 };
-pub use diagnostic::{Diagnostic, Report, Severity};
+pub use diagnostic::{Diagnostic, OLDER_COMPATIBILITY_ADVICE, Report, Severity};
 pub use example::example;
 pub use export::{SECRET_PREFIX, export, is_same_apart_from_paths};
 pub use load::{Options, host_name, load, parse, parse_at};
@@ -52,7 +52,7 @@ pub use postroad_model::refusal::Code;
 pub use preset::{ADMIN_PASSWORD, Preset};
 pub use proxy::ProxySettings;
 pub use save::{Saved, save};
-pub use shared::SharedSettings;
+pub use shared::{SharedBroker, SharedSettings};
 pub use source::Position;
 pub use telemetry::{LogFormat, LogLevel, LogSettings, TraceSettings};
 pub use variables::References;

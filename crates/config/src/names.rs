@@ -57,7 +57,7 @@ impl<'f> Names<'f> {
             topics: [BASE_TOPIC, DEFAULT_STREAM].map(|name| (name.to_owned(), String::new())).into(),
             neighbours: BTreeMap::new(),
             policies: policies(definitions.clone()),
-            patterns: BrokerPatterns::configured(settings),
+            patterns: BrokerPatterns::new(settings),
         };
         definitions.clone().for_each(|written| names.add(written));
         definitions.filter(|written| written.noun == Noun::Link).for_each(|link| names.add_link(link));

@@ -5,7 +5,6 @@ use crate::diagnostic::Report;
 use crate::example::example;
 use crate::load::{Options, parse};
 use crate::save::set;
-use postroad_model::compatibility::Compatibility;
 use postroad_model::dialect::Dialect;
 use serde_json::{Value, json};
 use std::str::FromStr;
@@ -13,9 +12,6 @@ use toml_edit::{ArrayOfTables, DocumentMut, Item, Table};
 
 /// The environment variable with the password of the administrator of a broker without a file.
 pub const ADMIN_PASSWORD: &str = "POSTROAD_ADMIN_PASSWORD";
-
-/// The lowest compatibility of `serve --preset`. It is fixed, so that the command keeps its behaviour in later releases.
-const PRESET_COMPATIBILITY: Compatibility = Compatibility::V0_4;
 
 /// A named set of settings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -142,11 +138,10 @@ impl Config {
             overlay(&mut document, &json!({ "user": [{ "name": name, "password_env": ADMIN_PASSWORD }] }));
         }
         let (config, report) = parse("the command line", &document.to_string(), options);
-        let mut config = config.ok_or(report)?;
-        config.broker.compatibility = preset.map(|_| PRESET_COMPATIBILITY);
+        let config = config.ok_or(report)?;
         let listeners =
             if document.contains_key("listener") { config.listeners.clone() } else { development.listeners };
-        Ok(Self { development: true, has_preset: preset.is_some(), listeners, ..config })
+        Ok(Self { development: true, listeners, ..config })
     }
 
     /// Whether there is no file, no preset and no administrator, so that nothing is to be applied to stored data.
@@ -166,10 +161,8 @@ mod tests {
         for preset in [Preset::Standard, Preset::ActiveMq] {
             let (written, report) = parse("postroad.toml", &preset.example(), &options);
             assert_eq!(report.diagnostics, [], "{report}");
-            let (written, mut served) =
+            let (written, served) =
                 (written.unwrap(), Config::without_file(Some(preset), None, &options).unwrap());
-            assert_eq!(written.broker.compatibility, Some(Compatibility::NEWEST));
-            assert_eq!(served.broker.compatibility.replace(Compatibility::NEWEST), Some(Compatibility::V0_4));
             assert_eq!(written.broker.defaults, served.broker.defaults);
             if preset == Preset::ActiveMq {
                 assert_eq!((written.broker, written.listeners), (served.broker, served.listeners));

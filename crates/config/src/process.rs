@@ -92,9 +92,7 @@ impl Config {
     /// The parts in which `config` differs from this configuration, and which take effect only after a restart.
     #[must_use]
     pub fn needs_restart(&self, config: &Self) -> Vec<String> {
-        let (old, mut new) = (self.values(), config.values());
-        // Without the key, the next start keeps the value in effect.
-        new["broker"]["compatibility"] = json!(config.broker.compatibility.or(self.broker.compatibility));
+        let (old, new) = (self.values(), config.values());
         let changed = units().filter(|unit| !unit.is_live() && unit.of(&old) != unit.of(&new));
         let parts =
             changed.map(|unit| unit.setting.and_then(|it| it.part.as_deref()).unwrap_or(unit.section.header));

@@ -4,15 +4,16 @@ use crate::cluster::{ReplicationMode, StandbyLoss};
 use crate::config::{Config, DeadLetterSettings, ToolSettings};
 use crate::process::{ENGINE, units};
 use postroad_model::fields::held;
+use postroad_model::release::COMPATIBILITY;
 use postroad_model::settings::BrokerSettings;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
-/// The cluster's settings apart from authentication, in the form in which members of all releases replicate them.
+/// The cluster's settings apart from authentication, in the form in which members replicate them.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct SharedSettings {
-    /// The engine's settings. Those of a machine have their defaults.
-    pub broker: BrokerSettings,
+    /// The table `[broker]`.
+    pub broker: SharedBroker,
     dead_letters: DeadLetterSettings,
     /// `[cluster] replication`.
     #[serde(default)]
@@ -20,9 +21,20 @@ pub struct SharedSettings {
     /// `[cluster] on_standby_loss`.
     #[serde(default)]
     pub on_standby_loss: StandbyLoss,
-    /// Releases before 0.7 drop it. Each machine then uses its own, until the next reload.
+    /// Settings that were stored before release 0.7 lack it. Each machine then uses its own, until the next reload.
     #[serde(default)]
     activemq_tools: Option<ToolSettings>,
+}
+
+/// The replicated form of the table `[broker]`.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct SharedBroker {
+    /// The engine's settings. Those of a machine have their defaults.
+    #[serde(flatten)]
+    pub settings: BrokerSettings,
+    /// The value at which a member of release 0.7 runs when it leads. A cluster that was last led by an earlier release may have a
+    /// lower value, or none.
+    pub compatibility: Option<String>,
 }
 
 /// The engine's settings, with those that belong to a machine taken from `machine`.
@@ -43,10 +55,10 @@ impl Config {
     pub fn shared(&self, name: &str) -> SharedSettings {
         let mut broker = on_machine(&self.broker, &BrokerSettings::default());
         name.clone_into(&mut broker.name);
-        // Older members refuse this setting. Newer ones take the defaults from the journal.
+        // Members take this default from the journal. Release 0.7 clears it too, and the fingerprints of both releases must agree.
         broker.defaults.channel.max_bytes = 0;
         SharedSettings {
-            broker,
+            broker: SharedBroker { settings: broker, compatibility: Some(COMPATIBILITY.to_owned()) },
             dead_letters: self.dead_letters,
             replication: self.cluster.replication,
             on_standby_loss: self.cluster.on_standby_loss,
@@ -60,7 +72,7 @@ impl Config {
         let SharedSettings { broker, dead_letters, replication, on_standby_loss, activemq_tools } =
             shared.clone();
         let mut config = self.clone();
-        config.broker = on_machine(&broker, &self.broker);
+        config.broker = on_machine(&broker.settings, &self.broker);
         config.dead_letters = dead_letters;
         config.cluster.replication = replication;
         config.cluster.on_standby_loss = on_standby_loss;

@@ -265,13 +265,9 @@ impl<'t> Table<'t> {
         Base { settings, lines }
     }
 
-    /// Converts the patterns among settings to their stored form, and reports those that have no effect.
+    /// Converts the patterns among settings to their stored form, and reports those that have none.
     fn read_patterns(&self, noun: Noun, values: &mut Members) {
-        let faults = pattern::convert(noun, values, self.sink.compatibility.get());
-        faults.iter().for_each(|fault| self.fault(fault));
-        if faults.is_empty() && noun != Noun::Policy {
-            pattern::doubts(noun, values.clone()).iter().for_each(|doubt| self.warn(doubt));
-        }
+        pattern::convert(noun, values).iter().for_each(|fault| self.fault(fault));
     }
 
     /// Reports a selector that does not parse at its place inside the text.

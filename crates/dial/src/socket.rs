@@ -36,16 +36,15 @@ pub fn listen(address: SocketAddr) -> Result<TcpListener> {
 }
 
 /// Sets TCP keepalive for the connections that a listener accepts from now on. The kernel closes an idle one whose host has been
-/// unreachable for about `timeout`. `None` turns keepalive off.
+/// unreachable for about `timeout`.
 ///
 /// The kernel sends no probes while data is unacknowledged; [`crate::SendState`] covers that case. `TCP_USER_TIMEOUT` is not
 /// set, because it also closes the connection of a live peer whose receive window stays zero (see tcp(7)).
 ///
 /// # Errors
 /// The kernel refuses an option.
-pub fn set_keepalive(listener: &TcpListener, timeout: Option<Duration>) -> Result<()> {
+pub fn set_keepalive(listener: &TcpListener, timeout: Duration) -> Result<()> {
     let socket = SockRef::from(listener);
-    let Some(timeout) = timeout else { return socket.set_keepalive(false) };
     let part = |parts: u64| Duration::from_secs((timeout.as_secs() / parts).clamp(1, LONGEST));
     let keepalive = TcpKeepalive::new().with_time(part(2)).with_interval(part(2 * u64::from(PROBES)));
     socket.set_tcp_keepalive(&keepalive.with_retries(PROBES.into()))
@@ -121,7 +120,7 @@ mod tests {
     async fn accepted_sockets_inherit_the_keepalive_times() {
         let (accepting, listener, port) = listener();
         for (timeout_ms, first, between) in [(60_000, 30, 10), (1, 1, 1), (u64::MAX, LONGEST, LONGEST)] {
-            set_keepalive(&listener, Some(Duration::from_millis(timeout_ms))).unwrap();
+            set_keepalive(&listener, Duration::from_millis(timeout_ms)).unwrap();
             let _client = crate::connect("127.0.0.1", port).await.unwrap();
             let (accepted, _) = accepting.accept().await.unwrap();
             let socket = SockRef::from(&accepted);
@@ -129,8 +128,5 @@ mod tests {
             assert_eq!(socket.tcp_keepalive_time().unwrap().as_secs(), first);
             assert_eq!(socket.tcp_keepalive_interval().unwrap().as_secs(), between);
         }
-        set_keepalive(&listener, None).unwrap();
-        let _client = crate::connect("127.0.0.1", port).await.unwrap();
-        assert!(!SockRef::from(&accepting.accept().await.unwrap().0).keepalive().unwrap());
     }
 }

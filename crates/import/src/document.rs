@@ -2,7 +2,6 @@
 
 use crate::account::{Account, Entry, Fate, shown};
 use postroad_model::address::{Address, Kind};
-use postroad_model::compatibility::Compatibility;
 use postroad_model::definition::AuthoritySettings;
 use postroad_model::fields::{Settings, show};
 use postroad_model::refusal::Refusal;
@@ -261,11 +260,7 @@ impl Document {
     }
 
     /// The text, with everything above it that needs a person.
-    pub(crate) fn text(mut self, source: &str, account: &Account) -> String {
-        // A result without `[broker]` is a fragment, which is appended to a file that has that table.
-        if self.count(Head::Broker) > 0 {
-            self.table(Head::Broker).set("compatibility", Compatibility::NEWEST.as_str());
-        }
+    pub(crate) fn text(self, source: &str, account: &Account) -> String {
         let mut text =
             format!("# Imported from {source}. Validate this file with 'postroad check' before use.\n");
         let open = open(account);

@@ -1,7 +1,6 @@
 //! The dialect of a listener, and the names of ActiveMQ and Artemis (DIA-1 to DIA-7, DIA-9).
 
 use crate::address::{Address, Kind, unescape};
-use crate::compatibility::{Behaviour, Compatibility};
 use crate::name::{MAX_NAME_BYTES, is_in_queue_names, shorten};
 use crate::refusal::{Code, Refusal};
 use postroad_topics::{DOTTED, has_wildcards};
@@ -119,10 +118,8 @@ pub fn topic_pattern(pattern: &str) -> String {
 
 /// The stored form of the destination in an advisory topic, which may have wildcards.
 #[must_use]
-pub fn watched_pattern(pattern: &str, is_topic: bool, compatibility: Compatibility) -> String {
-    let escaped = Names::new(Dialect::ActiveMq, &DEAD_LETTERS.into())
-        .at(compatibility)
-        .with_escaped_ends(pattern, None);
+pub fn watched_pattern(pattern: &str, is_topic: bool) -> String {
+    let escaped = Names::new(Dialect::ActiveMq, &DEAD_LETTERS.into()).with_escaped_ends(pattern, None);
     let pattern = escaped.as_deref().filter(|_| pattern.starts_with('$')).unwrap_or(pattern);
     if is_topic { topic_pattern(pattern) } else { queue_pattern(pattern) }
 }
@@ -157,19 +154,15 @@ pub fn topic_as_written(topic: &str) -> String {
 
 /// A stored name as ActiveMQ's clients write it (DIA-7, DIA-9).
 #[must_use]
-pub fn as_written(stored: &str, is_topic: bool, compatibility: Compatibility) -> String {
+pub fn as_written(stored: &str, is_topic: bool) -> String {
     if !stored.contains('%') || stored.starts_with(TEMPORARY) {
         return stored.to_owned();
     }
-    let written = if is_topic { topic_as_written } else { queue_as_written };
-    if !compatibility.has(Behaviour::LiteralNames) {
-        return written(stored);
-    }
     let (dollar, rest) = stored.strip_prefix(ESCAPED_DOLLAR).map_or(("", stored), |rest| ("$", rest));
     let name = if is_topic {
-        written(rest)
+        topic_as_written(rest)
     } else {
-        rest.split(ESCAPED_AT).map(written).collect::<Vec<_>>().join("@")
+        rest.split(ESCAPED_AT).map(queue_as_written).collect::<Vec<_>>().join("@")
     };
     format!("{dollar}{name}")
 }
@@ -188,7 +181,6 @@ pub struct Names {
     dead_letters: Option<Arc<str>>,
     /// The log has said that the client seems to need the dialect.
     is_reported: bool,
-    compatibility: Compatibility,
 }
 
 /// The place of a consumer, or one of them.
@@ -267,35 +259,17 @@ impl Names {
         Self { dead_letters, ..Self::default() }
     }
 
-    /// The same names at a broker with this `compatibility`.
-    #[must_use]
-    pub fn at(self, compatibility: Compatibility) -> Self {
-        Self { compatibility, ..self }
-    }
-
-    /// The broker's `compatibility`.
-    #[must_use]
-    pub const fn compatibility(&self) -> Compatibility {
-        self.compatibility
-    }
-
-    /// Whether the client has the dialect, and the broker has this behaviour of it.
-    #[must_use]
-    pub const fn has(&self, behaviour: Behaviour) -> bool {
-        self.is_activemq() && self.compatibility.has(behaviour)
-    }
-
     /// Whether a name is an address in Postroad's own syntax, which needs no translation.
     fn is_native(&self, name: &str) -> bool {
         let is_reserved =
             || RESERVED.iter().any(|prefix| name.starts_with(prefix)) || name.starts_with("$share/");
-        (name.starts_with('$') && (!self.has(Behaviour::LiteralNames) || is_reserved()))
+        (name.starts_with('$') && (!self.is_activemq() || is_reserved()))
             || ["channel://", "topic-object://", "queue:///"].iter().any(|prefix| name.starts_with(prefix))
     }
 
     /// Escapes the characters at both ends of a name that an address would not keep.
     fn with_escaped_ends(&self, name: &str, kind: Option<Kind>) -> Option<String> {
-        if !self.has(Behaviour::LiteralNames) || self.is_native(name) {
+        if !self.is_activemq() || self.is_native(name) {
             return None;
         }
         let lacks_part = kind != Some(Kind::Topic) && (name.starts_with('@') || name.ends_with('@'));
@@ -336,7 +310,7 @@ impl Names {
     /// `BAD_ADDRESS`, or `NOT_SUPPORTED` for wildcards and advisory topics.
     pub fn targets(&self, text: &str, kind: Option<Kind>) -> Result<Vec<Address>, Refusal> {
         // A sender can't mean a topic filter, so `a/+/b` without a prefix is a queue (DIA-12).
-        let is_queue = self.has(Behaviour::LiteralNames) && has_wildcards(text);
+        let is_queue = self.is_activemq() && has_wildcards(text);
         let (sources, _) = self.read(text, kind.or(is_queue.then_some(Kind::Queue)))?;
         sources.into_iter().map(|source| source.into_target(text)).collect()
     }
@@ -358,8 +332,7 @@ impl Names {
         let (kind, mut sources) = (kind_and_name(names, kind).0, Vec::new());
         for name in split(names)? {
             // A topic's address has no options, so they would become part of its name.
-            let is_cut =
-                self.has(Behaviour::LiteralNames) && kind_and_name(name, kind).0 == Some(Kind::Topic);
+            let is_cut = self.is_activemq() && kind_and_name(name, kind).0 == Some(Kind::Topic);
             let source = self.source(&[name, if is_cut { "" } else { &others }].concat(), kind)?;
             if !sources.contains(&source) {
                 sources.push(source);
@@ -430,16 +403,16 @@ impl Names {
             address.name = format!("{}::{object}", address.name);
         }
         let is_here = address.broker.is_none();
-        address.options.literal = !is_here && self.has(Behaviour::LiteralNames);
+        address.options.literal = !is_here && self.is_activemq();
         let topic = virtual_topic(&address.name).filter(|_| is_here).map(escaped_topic);
         address.name = match &self.dead_letters {
             Some(queue) if is_here && address.name == DEAD_LETTERS => queue.to_string(),
-            _ => match address.name.strip_prefix('$').filter(|_| self.has(Behaviour::LiteralNames)) {
+            _ => match address.name.strip_prefix('$').filter(|_| self.is_activemq()) {
                 Some(rest) => format!("{ESCAPED_DOLLAR}{}", escaped_queue(rest)),
                 None => escaped_queue(&address.name),
             },
         };
-        if topic.is_some() || self.has(Behaviour::LiteralNames) {
+        if topic.is_some() || self.is_activemq() {
             address.kind.get_or_insert(Kind::Queue);
         }
         Source { virtual_topic: topic, named_object, ..address.into() }
@@ -622,7 +595,7 @@ mod tests {
 
     #[test]
     fn literal_names_read_back_as_they_were_written() {
-        let names = Names::new(Dialect::ActiveMq, &"DLQ".into()).at(Compatibility::V0_5);
+        let names = Names::new(Dialect::ActiveMq, &"DLQ".into());
         for (name, kind, stored) in [
             ("a b@example.com", Kind::Queue, "a%20b%40example.com"),
             ("a@b@c d", Kind::Queue, "a%40b%40c%20d"),
@@ -639,7 +612,7 @@ mod tests {
             let address = names.destination(name, Some(kind)).unwrap().into_target(name).unwrap();
             assert_eq!(Address::parse(&address.to_string(), None).unwrap(), address);
             assert_eq!(literal_queue(&address).unwrap_or(address.name), stored);
-            assert_eq!(as_written(stored, kind == Kind::Topic, Compatibility::V0_5), name);
+            assert_eq!(as_written(stored, kind == Kind::Topic), name);
         }
         assert_eq!(names.destination("%24sys", Some(Kind::Queue)).unwrap().address.name, "%24sys");
         assert_eq!(names.destination("C++/+", Some(Kind::Topic)).unwrap().address.name, "C%2B%2B/+");

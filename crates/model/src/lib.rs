@@ -24,6 +24,7 @@ pub mod percent;
 pub mod properties;
 pub mod provenance;
 pub mod refusal;
+pub mod release;
 pub mod report;
 pub mod settings;
 pub mod small;

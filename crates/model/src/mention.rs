@@ -1,6 +1,6 @@
 //! The parts of a message text that are read back: names that some readers may not see, and the mark of a plain rejection.
 //!
-//! Dead letters, stored notices and the errors of peer brokers consist of a text only, and older brokers redact the
+//! Dead letters, stored notices and the errors of peer brokers consist of a text only, and other brokers redact the
 //! replies that they forward by these same delimiters. The delimiters are therefore a stored and wire format that must not change.
 //! Only this module knows them, so the rest of a sentence can be reworded freely.
 

@@ -441,8 +441,6 @@ pub struct Incoming {
     pub message_id: Option<String>,
     /// Annotations or properties: when it is to be delivered at the earliest (QU-8).
     pub delay: Option<Delay>,
-    /// `delay` comes from a property that is inert at compatibility 0.2.
-    pub has_vendor_delay: bool,
     /// It is delivered again and again (OW-18). Only a protocol adapter sets this.
     pub repeat: Option<Box<annotations::Repeat>>,
     /// Annotations or properties: it is to be kept for those who subscribe later (RP-2).
@@ -565,7 +563,6 @@ impl Incoming {
         let delay = if has_delay && !trusted { delay.or(delay_of(&message)?) } else { delay };
         let (duplicate_id, time) =
             if is_of_artemis && !trusted { of_artemis(&message) } else { (None, None) };
-        let has_vendor_delay = delay.is_none() && time.is_some();
         let delay = delay.or(time);
         let expiry = properties.as_ref().and_then(PropertiesRef::absolute_expiry_time);
         let message_id = properties.as_ref().and_then(PropertiesRef::message_id);
@@ -587,7 +584,6 @@ impl Incoming {
             to_kind,
             message_id: duplicate_id.or_else(|| message_id.map(id_key)),
             delay,
-            has_vendor_delay,
             repeat: None,
             retain,
             report,

@@ -1,9 +1,8 @@
 //! Application properties with which programs for other brokers ask for something.
 
 use crate::annotations::{self, Delay};
-use crate::compatibility::{Behaviour, Compatibility};
 use crate::ineffective::is_doubtful_property;
-use crate::message::{DUPLICATE_ID, Incoming, Message, bad_message, id_key};
+use crate::message::{DUPLICATE_ID, Message, bad_message, id_key};
 use crate::refusal::{Code, Refusal};
 use crate::report;
 use postroad_amqp_codec::message::{Span, ValueRef, check_application_properties};
@@ -19,8 +18,7 @@ const ARTEMIS_PREFIX: &str = "_AMQ_";
 /// Properties with which Artemis' clients ask for a later delivery, in milliseconds since 1970 (QU-8).
 pub(crate) const DELIVERY_TIMES: [&str; 2] = ["_AMQ_SCHED_DELIVERY", "AMQ_SCHEDULED_TIME"];
 /// Properties with which clients that can't set annotations ask for a retained publication (RP-2).
-pub(crate) const RETAINS: [&str; 3] = ["retain_publication", "JMS_IBM_Retain", ACTIVEMQ_RETAIN];
-const ACTIVEMQ_RETAIN: &str = "ActiveMQ.Retain";
+pub(crate) const RETAINS: [&str; 3] = ["retain_publication", "JMS_IBM_Retain", "ActiveMQ.Retain"];
 /// The property with which ActiveMQ's clients limit the QoS of deliveries over MQTT.
 pub(crate) const MQTT_QOS: &str = "ActiveMQ.MQTT.QoS";
 /// Names of a message's group. The adapters of STOMP and OpenWire, and clients of JMS, put the group into `group-id`.
@@ -130,36 +128,11 @@ impl Message {
         let id = id.filter(|id| !matches!(id, ValueRef::Null | ValueRef::Text("")))?;
         Some(format!("{DUPLICATE_ID}{}", id_key(id)))
     }
-}
 
-impl Message {
     /// Whether it asks to stay for later subscribers (RP-2).
     #[must_use]
-    pub fn asks_to_be_retained(&self, compatibility: Compatibility) -> bool {
-        if annotations::note(self.annotations().unwrap_or_default()).is_ok_and(|noted| noted.retain) {
-            return true;
-        }
-        if compatibility.has(Behaviour::VendorProperties) {
-            return has_retain_property(self);
-        }
-        let names = RETAINS.into_iter().filter(|name| *name != ACTIVEMQ_RETAIN);
-        names.filter_map(|name| self.application_property(name)).any(|value| match value {
-            ValueRef::Text(text) => matches!(text, "true" | "1"),
-            value => truth(value) == Some(true),
-        })
-    }
-}
-
-impl Incoming {
-    /// Undoes the effect of the properties that [`Behaviour::VendorProperties`] names. They stay in the message.
-    #[cold]
-    pub fn ignore_vendor_properties(&mut self) {
-        if self.message_id.as_ref().is_some_and(|id| id.starts_with(DUPLICATE_ID)) {
-            self.message_id = self.message.message_id().map(id_key);
-        }
-        if self.has_vendor_delay && matches!(self.delay, Some(Delay::Until(_))) {
-            self.delay = None;
-        }
-        self.retain = self.retain && self.message.asks_to_be_retained(Compatibility::V0_2);
+    pub fn asks_to_be_retained(&self) -> bool {
+        annotations::note(self.annotations().unwrap_or_default()).is_ok_and(|noted| noted.retain)
+            || has_retain_property(self)
     }
 }

@@ -39,7 +39,6 @@ pub use crate::startup::storage::{BACKUP, StorageError, UNFINISHED_RESTORE};
 pub use crate::startup::upgrade::{PendingChange, UpgradeReport, check_upgrade};
 pub use cluster::MemberError;
 pub use postroad_engine::{LostAt, LostMessage};
-pub use postroad_model::compatibility::Compatibility;
 pub use salvage::{SalvageError, salvage};
 
 use crate::cluster::retired::Note;
@@ -92,8 +91,6 @@ pub struct ServeOptions {
     pub engine_thread: EngineThread,
     /// Members of the cluster that this broker is to join: `HOST`, `HOST:PORT` or a URL. Of no account once it is a member.
     pub join: Vec<String>,
-    /// The release whose behaviour the broker has, if not the configuration's.
-    pub compatibility: Option<Compatibility>,
 }
 
 /// Why a broker can't start, or ended.
@@ -258,7 +255,6 @@ fn serve_configured(
         reading = Storage::read(&config.data_dir, setup(&config, clock))?;
     }
     crate::auth::secured::note(&config)?;
-    crate::startup::compatibility::raise_preset(&mut config, &mut reading);
     let mut founding_file = None;
     if !reading.is_member() {
         let note = Note::of(&config.data_dir, &reading);
@@ -411,9 +407,7 @@ fn overridden(mut config: Config, options: &ServeOptions) -> Result<Config, Serv
         name: options.name.clone(),
         listeners: options.listeners.clone(),
         allow_open_remote: options.allow_open_remote,
-        compatibility: options.compatibility,
     };
-    config.broker.compatibility = options.compatibility.or(config.broker.compatibility);
     if let Some(container) = stats::memory_limit() {
         config.fit_into(container);
     }
@@ -447,7 +441,7 @@ fn overridden(mut config: Config, options: &ServeOptions) -> Result<Config, Serv
 
 /// The configuration that the file of a running broker would give now. Nothing is logged.
 pub(crate) fn read_again(running: &Config) -> Result<Config, ServeError> {
-    let Overrides { data_dir, name, listeners, allow_open_remote, compatibility } = running.overrides.clone();
+    let Overrides { data_dir, name, listeners, allow_open_remote } = running.overrides.clone();
     let (config_file, isolated) = (running.file.clone(), running.is_isolated);
     let options = ServeOptions {
         config_file,
@@ -456,7 +450,6 @@ pub(crate) fn read_again(running: &Config) -> Result<Config, ServeError> {
         listeners,
         allow_open_remote,
         isolated,
-        compatibility,
         ..ServeOptions::default()
     };
     tracing::subscriber::with_default(tracing::subscriber::NoSubscriber::new(), || {
@@ -485,6 +478,9 @@ fn check_listeners(options: &ServeOptions, config: &Config) -> Result<(), ServeE
 fn log_finding(finding: &Diagnostic) {
     let Diagnostic { severity, code, file, line, message, advice, .. } = finding;
     match severity {
+        Severity::Warning if advice == postroad_config::OLDER_COMPATIBILITY_ADVICE => {
+            logging::warn_of_older_compatibility(&format!("{file}:{line}: {message}"));
+        }
         Severity::Warning => tracing::warn!(%code, file, line, advice, "configuration: {message}"),
         Severity::Error => tracing::error!(%code, file, line, advice, "configuration: {message}"),
     }
@@ -603,7 +599,7 @@ async fn reload(
     })?;
     config.limits.max_connections = crate::startup::files::raise_limit(config.limits.max_connections);
     if let Some(agreed) = agreed {
-        if broker.fingerprint(&config)? != *agreed {
+        if !broker.fingerprint(&config)?.spelled_like(agreed).agrees_with(agreed) {
             return Err(
                 "the leader's configuration file or secrets have changed since the members were started"
                     .to_owned(),

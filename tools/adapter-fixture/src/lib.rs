@@ -32,12 +32,8 @@ pub struct Broker {
 
 impl Broker {
     /// Starts a broker on an empty disk.
-    ///
-    /// # Panics
-    /// If the settings name no compatibility value: the broker would silently behave as release 0.3.
     #[must_use]
     pub fn new(settings: BrokerSettings) -> Self {
-        assert!(settings.compatibility.is_some(), "start from BrokerSettings::newest()");
         let mut broker = Self {
             engine: Engine::new(settings.clone(), [0; 16]),
             now: 1_000,

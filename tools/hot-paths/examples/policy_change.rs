@@ -61,7 +61,7 @@ fn put(pattern: &str, setting: &str) -> Request {
 }
 
 fn change_for(queues: usize) -> Duration {
-    let mut engine = Engine::new(BrokerSettings::newest(), [7; 16]);
+    let mut engine = Engine::new(BrokerSettings::default(), [7; 16]);
     engine.recovered(false);
     engine.bootstrap(0);
     for team in 1..POLICIES {

@@ -119,7 +119,7 @@ const CONN: ConnId = ConnId(1);
 
 impl Bench {
     fn new(queues: &[&str], channels: &[&str]) -> Self {
-        let settings = BrokerSettings { name: "A".into(), ..BrokerSettings::newest() };
+        let settings = BrokerSettings { name: "A".into(), ..BrokerSettings::default() };
         let mut engine = Engine::new(settings, [7; 16]);
         engine.recovered(false);
         engine.bootstrap(0);

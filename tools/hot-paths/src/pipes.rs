@@ -2,7 +2,6 @@
 //! their engine, joined by buffers in place of sockets. A batch for the disk is dropped, and counts as synced.
 
 use postroad_adapter_amqp::ProtocolAdapter;
-use postroad_model::compatibility::Compatibility;
 use std::sync::Arc;
 
 use bytes::{Buf, Bytes, BytesMut};
@@ -60,7 +59,7 @@ struct Pipes {
 impl Pipes {
     fn new(presettled: bool) -> Self {
         let setup = Setup {
-            broker: BrokerSettings { name: "A".into(), ..BrokerSettings::newest() },
+            broker: BrokerSettings { name: "A".into(), ..BrokerSettings::default() },
             journal: Options { segment_size: SEGMENT, first_segment_size: SEGMENT, ..Options::default() },
             checkpoint_every: u64::MAX,
             seed: [7; 16],
@@ -78,12 +77,7 @@ impl Pipes {
         let config = Config { container_id: "bench".into(), idle_timeout_ms: None, ..Config::default() };
         let mut pipes = Self {
             client: Connection::initiate(config, InitiateSasl::Skip, NOW.mono),
-            adapter: Adapter::new(
-                conn,
-                Arc::new(AdapterConfig { compatibility: Compatibility::NEWEST, ..AdapterConfig::default() }),
-                "here".into(),
-                NOW.mono,
-            ),
+            adapter: Adapter::new(conn, Arc::new(AdapterConfig::default()), "here".into(), NOW.mono),
             engine,
             commands: Vec::new(),
             to_adapter: BytesMut::new(),

@@ -181,7 +181,7 @@ impl World {
             before: 0,
             checkpoints: Checkpoints::new(),
             config: Config { settings, checkpoint_every, sabotage, started: 0 },
-            adapter: Arc::new(AdapterConfig { compatibility, ..AdapterConfig::default() }),
+            adapter: Arc::new(AdapterConfig::default()),
             conns: ConnIds::default(),
             lives: 0,
             last_stop: None,

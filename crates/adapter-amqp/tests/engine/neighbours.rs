@@ -290,7 +290,7 @@ fn messages_wait_for_the_link_and_cross_once_whenever_it_is_cut() {
 fn a_large_message_crosses_in_pieces_and_one_that_is_too_large_is_a_dead_letter_at_its_sender() {
     let mut pair = Pair::new();
     let settings =
-        BrokerSettings { name: "B".into(), max_message_size: 3_100_000, ..BrokerSettings::newest() };
+        BrokerSettings { name: "B".into(), max_message_size: 3_100_000, ..BrokerSettings::default() };
     pair.brokers[B].broker.engine.configure(settings);
     let mut pair = pair.link();
     pair.piece = 10_007;

@@ -99,11 +99,10 @@ pub fn world_with(name: &str, change: fn(&mut BrokerSettings)) -> World {
     let mut settings = BrokerSettings {
         name: name.into(),
         auto_create_queues: vec![String::from("auto.*")],
-        ..BrokerSettings::newest()
+        ..BrokerSettings::default()
     };
     change(&mut settings);
     let broker = Broker::new(settings);
-    let compatibility = broker.engine.compatibility();
     let mut world = World {
         broker,
         clients: Vec::new(),
@@ -111,7 +110,7 @@ pub fn world_with(name: &str, change: fn(&mut BrokerSettings)) -> World {
         dials: Vec::new(),
         heard: Vec::new(),
         replies: Vec::new(),
-        config: Arc::new(AdapterConfig { broker: name.into(), compatibility, ..AdapterConfig::default() }),
+        config: Arc::new(AdapterConfig { broker: name.into(), ..AdapterConfig::default() }),
         hold: false,
     };
     world.queue("orders", QueueSettings::default());
@@ -198,7 +197,7 @@ impl World {
 
     pub fn connect_in(&mut self, dialect: Dialect, config: Config) -> usize {
         let no = self.client(config, InitiateSasl::Skip);
-        self.clients[no].adapter.use_names(Names::new(dialect, &"DLQ".into()).at(self.config.compatibility));
+        self.clients[no].adapter.use_names(Names::new(dialect, &"DLQ".into()));
         self.run();
         self.begin(no);
         self.run();

@@ -6,7 +6,6 @@ use bytes::BytesMut;
 use postroad_adapter_fixture::{Broker, write};
 use postroad_adapter_mqtt::{Adapter, AdapterConfig, Login, ProtocolAdapter};
 use postroad_engine::{Command, ConnId, Effect};
-use postroad_model::compatibility::Compatibility;
 use postroad_model::settings::BrokerSettings;
 use postroad_mqtt::{Connect, Filter, Packet, Properties, Publish, QoS, Subscribe, Version, decode};
 use std::collections::BTreeMap;
@@ -38,8 +37,8 @@ pub struct World {
 impl World {
     pub fn new(bug: Bug) -> Self {
         let mut world = Self {
-            broker: Broker::new(BrokerSettings::newest()),
-            config: AdapterConfig { compatibility: Compatibility::NEWEST, ..AdapterConfig::default() },
+            broker: Broker::new(BrokerSettings::default()),
+            config: AdapterConfig::default(),
             ends: BTreeMap::new(),
             last_conn: 0,
             has_few_ids: false,

@@ -14,7 +14,6 @@ use postroad_adapter::{Body, Draft, Note};
 use postroad_amqp_codec::Reader;
 use postroad_amqp_codec::message::{ValueRef, map_entries};
 use postroad_engine_api::Delivery;
-use postroad_model::compatibility::Behaviour;
 use postroad_model::message::Message as Stored;
 use postroad_openwire::{
     Content, Destination, Message, MessageId, MessageKind, Primitive, ProducerId, decode_map, encode_list,
@@ -36,9 +35,7 @@ pub(crate) fn delivered(
     let properties = stored.owned_properties().unwrap_or_default();
     let flags =
         if let Some(Note::Number(flags)) = Draft::note(stored, OPENWIRE) { Some(flags) } else { None };
-    let is_utf8 = |part: u8| {
-        flags.is_some_and(|flags| flags & part != 0) && config.compatibility.has(Behaviour::OpenWireTextBytes)
-    };
+    let is_utf8 = |part: u8| flags.is_some_and(|flags| flags & part != 0);
     let content_type = properties.content_type.as_ref().map_or("", |kind| kind.as_str());
     let (kind, mut content) = content_of(stored, content_type, is_utf8(UTF8_BODY));
     let is_compressed = |content: &&mut Content| {
@@ -56,7 +53,7 @@ pub(crate) fn delivered(
         delivery.annotations.topic.as_ref().filter(|topic| source.is_topic && ***topic != *source.name);
     let reply_to = properties.reply_to.map(|name| Draft::reply_to_of(stored, name));
     let queue = (!source.is_topic).then_some(source.name.as_str());
-    let original = original_destination(delivery, properties.to.as_deref(), queue, config.compatibility);
+    let original = original_destination(delivery, properties.to.as_deref(), queue);
     let message = Message {
         producer: id.producer.clone(),
         id: Some(id),

@@ -5,7 +5,6 @@ use postroad_engine_api::{
     Command, ConnId, ConsumerKey, Delivery, Effect, LinkNo, ProducerLabel, Sighting, Watch, Watched,
 };
 use postroad_model::address::Kind;
-use postroad_model::compatibility::Compatibility;
 use postroad_model::dialect::{ADVISORY, TEMPORARY, kind_and_name, split, watched_pattern};
 use postroad_model::refusal::{Code, Refusal};
 use std::collections::{BTreeMap, BTreeSet};
@@ -134,9 +133,7 @@ struct Reported {
 /// Whether a topic is an advisory topic that this broker has.
 #[must_use]
 pub fn is_advisory(topic: &str) -> bool {
-    let is_known = |name| {
-        matches!(name, "TempQueue" | "TempTopic") || !watches_for(name, Compatibility::NEWEST).is_empty()
-    };
+    let is_known = |name| matches!(name, "TempQueue" | "TempTopic") || !watches_for(name).is_empty();
     topic.strip_prefix(ADVISORY).is_some_and(is_known)
 }
 
@@ -162,7 +159,6 @@ impl<K: Clone + Ord> Advisories<K> {
         conn: ConnId,
         watcher: &K,
         topics: &[&str],
-        compatibility: Compatibility,
         commands: &mut Vec<Command>,
     ) -> Result<(Vec<Advisory<K>>, Option<LinkNo>), Refusal> {
         self.remove(conn, &(watcher.clone()..=watcher.clone()), commands);
@@ -180,7 +176,7 @@ impl<K: Clone + Ord> Advisories<K> {
             )));
         }
         let mut last = None;
-        for watch in topics.iter().flat_map(|topic| watches_for(topic, compatibility)) {
+        for watch in topics.iter().flat_map(|topic| watches_for(topic)) {
             let link = *last.insert(self.next_link());
             let family = FAMILIES.iter().find(|(_, it)| *it == watch.subject).map_or("", |(name, _)| name);
             let reported = Reported { family, is_topic: watch.is_topic, ..Reported::default() };
@@ -210,9 +206,9 @@ impl<K: Clone + Ord> Advisories<K> {
     }
 
     /// The advisories for an effect of the engine. Only [`Effect::Seen`] and [`Effect::Temporary`] have any.
-    pub fn of_effect(&mut self, effect: Effect, compatibility: Compatibility) -> Vec<Advisory<K>> {
+    pub fn of_effect(&mut self, effect: Effect) -> Vec<Advisory<K>> {
         match effect {
-            Effect::Seen { link, sightings, .. } => self.seen(link, sightings, compatibility),
+            Effect::Seen { link, sightings, .. } => self.seen(link, sightings),
             Effect::Temporary { name, is_topic, exists, .. } => self
                 .set_temporary(&Destination { name: name.to_string(), is_queue: !is_topic }, exists)
                 .unwrap_or_default(),
@@ -232,15 +228,10 @@ impl<K: Clone + Ord> Advisories<K> {
     }
 
     /// Consumers or producers that come together all have the count of the last one.
-    fn seen(
-        &mut self,
-        link: LinkNo,
-        sightings: Vec<Sighting>,
-        compatibility: Compatibility,
-    ) -> Vec<Advisory<K>> {
+    fn seen(&mut self, link: LinkNo, sightings: Vec<Sighting>) -> Vec<Advisory<K>> {
         let Some((watcher, reported)) = self.watches.get_mut(&link) else { return Vec::new() };
         let (family, is_topic) = (reported.family, reported.is_topic);
-        let written = |name: &str| Destination::written(name, !is_topic, compatibility);
+        let written = |name: &str| Destination::written(name, !is_topic);
         let events: Vec<_> = sightings.into_iter().filter_map(|it| reported.note(it, written)).collect();
         let advisory = |(name, event): (Arc<str>, Event)| {
             let topic = match event {
@@ -362,7 +353,7 @@ impl Reported {
 }
 
 /// The watches behind an advisory topic: none if this broker lacks it, and two if it is about queues and topics.
-fn watches_for(topic: &str, compatibility: Compatibility) -> Vec<Watch> {
+fn watches_for(topic: &str) -> Vec<Watch> {
     let (subject, kind, pattern) = match topic.split_once('.') {
         None if topic == "Connection" => (Watched::Connections, "Queue", ">"),
         None if matches!(topic, "Queue" | "Topic") => (Watched::Stores, topic, ">"),
@@ -376,8 +367,7 @@ fn watches_for(topic: &str, compatibility: Compatibility) -> Vec<Watch> {
     };
     let is_meant =
         |is_topic: &bool| (kind == "*" || kind == self::kind(*is_topic)) && pattern.len() <= MAX_PATTERN;
-    let watch =
-        |is_topic| Watch { is_topic, pattern: watched_pattern(pattern, is_topic, compatibility), subject };
+    let watch = |is_topic| Watch { is_topic, pattern: watched_pattern(pattern, is_topic), subject };
     [false, true].into_iter().filter(is_meant).map(watch).collect()
 }
 

@@ -15,7 +15,6 @@ use crate::{Destination, Draft, id_of};
 use postroad_amqp_codec::Value;
 use postroad_engine_api::Delivery;
 use postroad_model::address::unescape;
-use postroad_model::compatibility::Compatibility;
 use postroad_model::dialect::{TEMPORARY, kind_and_name, virtual_topic};
 use postroad_model::message::Message;
 use postroad_model::name::{queue_pattern_matches, shorten};
@@ -34,7 +33,6 @@ pub fn original_destination(
     delivery: &Delivery,
     to: Option<&str>,
     queue: Option<&str>,
-    compatibility: Compatibility,
 ) -> Option<Destination> {
     let message = &delivery.message;
     let name = to.map(|to| to.strip_prefix("topic://").unwrap_or(to));
@@ -43,13 +41,13 @@ pub fn original_destination(
     let feeds =
         |queue: &str| name.is_some_and(|it| queue.len() > it.len() && queue.ends_with(it) && was_topic());
     if let Some(dead) = &delivery.annotations.dead {
-        let failed_in = Destination::written(&dead.dest, true, compatibility);
+        let failed_in = Destination::written(&dead.dest, true);
         if virtual_topic(&failed_in.name).is_some() || feeds(&failed_in.name) {
             return Some(failed_in);
         }
         return Some(match name {
             Some(name) => Destination { name: name.to_owned(), is_queue: !was_topic() },
-            None => Destination::written(&dead.dest, !was_topic(), compatibility),
+            None => Destination::written(&dead.dest, !was_topic()),
         });
     }
     if let Some((scheme, name)) = message.annotation(COMPOSITE).and_then(|it| it.as_str()?.split_once("://"))

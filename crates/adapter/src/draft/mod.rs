@@ -17,7 +17,6 @@ use postroad_amqp_codec::message::MessageId;
 use postroad_amqp_codec::{Map, Value};
 use postroad_model::address::{Address, Kind};
 use postroad_model::annotations::Delay;
-use postroad_model::compatibility::Compatibility;
 use postroad_model::dialect::{as_written, literal_queue};
 use postroad_model::message::Message;
 
@@ -107,18 +106,18 @@ impl Destination {
 
     /// A stored name as ActiveMQ's clients write it.
     #[must_use]
-    pub fn written(stored: &str, is_queue: bool, compatibility: Compatibility) -> Self {
-        Self { name: as_written(stored, !is_queue, compatibility), is_queue }
+    pub fn written(stored: &str, is_queue: bool) -> Self {
+        Self { name: as_written(stored, !is_queue), is_queue }
     }
 
     /// The same for an address that the dialect has read.
     #[must_use]
-    pub fn written_at(address: &Address, compatibility: Compatibility) -> Self {
+    pub fn written_at(address: &Address) -> Self {
         let is_queue = address.kind != Some(Kind::Topic);
         match literal_queue(address) {
-            Some(name) => Self::written(&name, is_queue, compatibility),
+            Some(name) => Self::written(&name, is_queue),
             None if matches!(address.kind, Some(Kind::Queue | Kind::Topic)) && address.broker.is_none() => {
-                Self::written(&address.name, is_queue, compatibility)
+                Self::written(&address.name, is_queue)
             }
             None => Self::at(address.clone()),
         }

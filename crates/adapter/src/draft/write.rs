@@ -109,7 +109,6 @@ impl Draft {
             is_unanswered: false,
             import: None,
             may_mean_topic: false,
-            has_vendor_delay: false,
             has_ineffective: false,
         };
         debug_assert_eq!(general, Some(Ok(incoming.clone())));
@@ -146,8 +145,7 @@ impl Draft {
     fn write(self, parse: impl FnOnce(&Bytes) -> Result<Incoming, Refusal>) -> Result<Incoming, Refusal> {
         let (to, delay) = (address_of(&self.to), self.delay);
         let incoming = parse(&self.encode())?;
-        let has_vendor_delay = incoming.has_vendor_delay && delay.is_none();
-        Ok(Incoming { to: Some(to), delay: delay.or(incoming.delay), has_vendor_delay, ..incoming })
+        Ok(Incoming { to: Some(to), delay: delay.or(incoming.delay), ..incoming })
     }
 
     /// The message as AMQP encodes it. That form does not hold `delay`.

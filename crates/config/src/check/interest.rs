@@ -1,10 +1,9 @@
-//! Warnings about `can_send = false` and `can_receive = false` that have no effect, or whose meaning depends on the release (INT-19).
+//! Warnings about `can_send = false` and `can_receive = false` that have no effect (INT-19).
 
 use super::Directory;
 use crate::diagnostic::Sink;
 use crate::read::{Draft, InheritedOff};
 use crate::source::Span;
-use postroad_model::compatibility::{Behaviour, Compatibility};
 use postroad_model::definition::{Noun, PolicyTarget};
 use postroad_model::pattern::{Pattern, PatternSetting};
 use postroad_model::refusal::Code;
@@ -22,21 +21,10 @@ enum Layer<'a> {
 
 /// Checks each `false` of a file.
 pub(super) fn check(draft: &Draft, directory: &Directory<'_>, sink: &Sink<'_>) {
-    warn_of_changed_meaning(draft, sink);
-    let compatibility = draft.config.broker.compatibility.unwrap_or_default();
     for InheritedOff { setting, channels, at } in &draft.inherited_offs {
-        if compatibility.has(Behaviour::InheritedOff) {
-            let pattern =
-                channels.as_ref().map(|it| PatternSetting::SharedChannels.pattern(it, compatibility));
-            let layer = pattern.as_ref().map_or(Layer::Defaults, Layer::Rule);
-            warn_if_overridden(directory, sink, layer, setting, *at);
-        } else {
-            let message = format!(
-                "'{setting}' = false has no effect here below compatibility 0.7, and stops forwarding from 0.7"
-            );
-            let advice = "remove it, or set it in a [[channel]] or [[policy]] to stop forwarding now";
-            sink.warn(Code::BadValue, *at, message, advice);
-        }
+        let pattern = channels.as_ref().map(|it| PatternSetting::SharedChannels.pattern(it));
+        let layer = pattern.as_ref().map_or(Layer::Defaults, Layer::Rule);
+        warn_if_overridden(directory, sink, layer, setting, *at);
     }
     for policy in draft.others.iter().filter(|it| it.value.written.noun == Noun::Policy) {
         let written = &policy.value.written;
@@ -136,27 +124,4 @@ fn wider_true(directory: &Directory<'_>, layer: Layer<'_>, setting: &str) -> Opt
     policy
         .map(|it| format!("policy '{}'", it.name))
         .or_else(|| has_rule.then(|| "the interest rule for '#'".to_owned()))
-}
-
-/// Warns of each `false` of a channel or policy in a file that may come from a release which read it as "not set".
-fn warn_of_changed_meaning(draft: &Draft, sink: &Sink<'_>) {
-    if draft.config.broker.compatibility.unwrap_or_default() >= Compatibility::V0_6 {
-        return;
-    }
-    let channels = draft.channels.iter().map(|it| (&it.channel.value.definition.written, &it.channel.places));
-    let policies = draft.others.iter().map(|it| (&it.value.written, &it.places));
-    for (written, places) in channels.chain(policies.filter(|(it, _)| it.noun == Noun::Policy)) {
-        for setting in SETTINGS {
-            if places.has(setting) && written.settings.get(setting).is_some_and(|value| *value == false) {
-                let message = format!(
-                    "'{setting}' = false stops forwarding for {} '{}', but releases before 0.6 read it as \"not set\"",
-                    written.noun.as_str(),
-                    written.name
-                );
-                let advice =
-                    "remove it to keep forwarding, or set compatibility to 0.6 or later if it is intended";
-                sink.warn(Code::BadValue, places.of(setting), message, advice);
-            }
-        }
-    }
 }

@@ -103,7 +103,7 @@ impl<'d> Directory<'d> {
         let defined = draft.queues.iter().map(|defined| defined.value.name.as_str());
         let own = draft.config.broker.dead_letter_queue.as_str();
         let policies = crate::names::policies(draft.others.iter().map(|other| &other.value.written));
-        let patterns = BrokerPatterns::configured(&draft.config.broker);
+        let patterns = BrokerPatterns::new(&draft.config.broker);
         Self { channels, queues: defined.chain(std::iter::once(own)).collect(), policies, patterns, draft }
     }
 

@@ -6,17 +6,18 @@ use super::{Defined, check_name, patterns, set};
 use crate::config::{
     Config, LimitSettings, Password, SecurityMode, SecuritySettings, StorageSettings, TlsSettings, User,
 };
+use crate::diagnostic::OLDER_COMPATIBILITY_ADVICE;
 use crate::source::Located;
 use crate::table::{Places, Table};
 use crate::telemetry::{LogSettings, TraceSettings};
 use crate::value::quote;
 use postroad_model::address::Address;
-use postroad_model::compatibility::Compatibility;
 use postroad_model::definition::names_people;
 use postroad_model::fields::{Bounds, Fault, Kind};
 use postroad_model::name;
 use postroad_model::pattern::PatternSetting;
 use postroad_model::refusal::Code;
+use postroad_model::release;
 use postroad_model::settings::{
     BrokerSettings, DeadLetterAction, DeadLetterRule, InterestRule, Limit, UserLimits, VirtualTopicRule, Zone,
 };
@@ -71,8 +72,7 @@ pub(super) fn broker(mut table: Table<'_>, config: &mut Config) {
         }
         broker.default_xmitq = queue.value;
     }
-    broker.compatibility = compatibility(&mut table);
-    table.sink.compatibility.set(broker.compatibility.unwrap_or_default());
+    check_compatibility(&mut table);
     set(&mut broker.routing, table.word("routing"));
     set(&mut broker.leaf, table.boolean("leaf"));
     set(&mut broker.use_advertised, table.boolean("use_advertised"));
@@ -107,20 +107,24 @@ pub(super) fn broker(mut table: Table<'_>, config: &mut Config) {
     table.finish();
 }
 
-/// Reads `compatibility`. A version without quotes is a likely mistake, so its error also lists the allowed values.
-fn compatibility(table: &mut Table<'_>) -> Option<Compatibility> {
+/// Checks `compatibility`, which has no effect. A version without quotes is a likely mistake, so its error also lists the allowed values.
+fn check_compatibility(table: &mut Table<'_>) {
     const KEY: &str = "compatibility";
-    table.declare_words(KEY, &Compatibility::ALL.map(Compatibility::as_str));
-    let written = table.get(KEY)?;
-    let text = written.get_ref().as_str();
-    let found = text.and_then(Compatibility::of_version);
-    if found.is_none() {
-        let why =
-            text.map_or_else(|| "must be a string".to_owned(), |text| format!("can't be {}", quote(text)));
-        let allowed = Compatibility::ALL.map(|value| format!("\"{value}\"")).join(", ");
-        table.bad_value(KEY, table.place(KEY), &why, &format!("use one of: {allowed}"));
-    }
-    found
+    table.declare_words(KEY, &release::ACCEPTED);
+    let Some(written) = table.get(KEY) else { return };
+    let why = match written.get_ref().as_str() {
+        Some(value) if release::ACCEPTED.contains(&value) => {
+            if !release::is_current(value) {
+                let why = format!("is {}, which no longer has an effect", quote(value));
+                table.warn(&Fault::new(KEY, why, OLDER_COMPATIBILITY_ADVICE));
+            }
+            return;
+        }
+        Some(value) => format!("can't be {}", quote(value)),
+        None => "must be a string".to_owned(),
+    };
+    let allowed = release::ACCEPTED.map(|value| format!("\"{value}\"")).join(", ");
+    table.bad_value(KEY, table.place(KEY), &why, &format!("remove it, or use one of: {allowed}"));
 }
 
 /// Reads `[auto_create]` (RES-L13): off unless `enabled`; then everything unless patterns say less.

@@ -3,10 +3,8 @@
 use crate::source::Located;
 use crate::table::Table;
 use crate::value::quote;
-use postroad_model::compatibility::Behaviour;
 use postroad_model::fields::Fault;
-use postroad_model::pattern::{PatternSetting, Reading};
-use postroad_model::refusal::Code;
+use postroad_model::pattern::PatternSetting;
 use postroad_model::settings::VirtualTopicRule;
 
 /// Reads a key that has one pattern.
@@ -21,30 +19,14 @@ pub(super) fn list(table: &mut Table<'_>, key: &'static str, setting: PatternSet
 
 fn checked(table: &Table<'_>, key: &str, setting: PatternSetting, written: Located<String>) -> String {
     let Located { value: text, span } = written;
-    let has_both_syntaxes = table.sink.compatibility.get().has(Behaviour::ProcessPatterns);
-    let warn = |why: &str, advice: String| {
-        let message = format!("'{key}' in {} has the pattern {}, {why}", table.title, quote(&text));
-        table.sink.warn(Code::BadValue, span, message, advice);
-    };
-    match setting.read(&text) {
-        Reading::Differs(_) if has_both_syntaxes => {}
-        _ if !setting.accepts(&text) => {
-            let Fault { why, advice, .. } = malformed(key, setting, &text);
-            table.bad_value(key, span, &why, &advice);
-        }
-        Reading::Same => {}
-        Reading::Differs(pattern) => {
-            let mut advice = "set compatibility = \"0.6\" in [broker] to apply it".to_owned();
-            if setting.is_portable(pattern.levels()) {
-                advice = format!("write {}, or {advice}", quote(pattern.levels()));
-            }
-            warn("which is matched literally below compatibility 0.6", advice);
-        }
-        Reading::Refused(advice) if has_both_syntaxes => {
+    match setting.parse(&text) {
+        Ok(_) => {}
+        Err(advice) if setting.accepts(&text) => {
             table.bad_value(key, span, &format!("can't contain {}", quote(&text)), &advice);
         }
-        Reading::Refused(advice) => {
-            warn("which may not match as intended, and is an error at compatibility 0.6", advice);
+        Err(_) => {
+            let Fault { why, advice, .. } = malformed(key, setting, &text);
+            table.bad_value(key, span, &why, &advice);
         }
     }
     text
@@ -59,7 +41,7 @@ fn malformed(key: &str, setting: PatternSetting, text: &str) -> Fault {
         let advice = "use a single dot-separated pattern, such as \"VirtualTopic.>\"";
         Fault::new(key, format!("can't be {}", quote(text)), advice)
     } else {
-        Fault::new(key, format!("can't contain {}", quote(text)), setting.fixed_syntax().advice())
+        Fault::new(key, format!("can't contain {}", quote(text)), setting.usual_syntax().advice())
     }
 }
 

@@ -1,6 +1,7 @@
 //! The whole crate at work: files and what is said about them.
 
 mod cases;
+mod compatibility;
 mod files;
 mod includes;
 mod patterns;

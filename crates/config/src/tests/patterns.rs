@@ -34,56 +34,52 @@ type Outcome = (Option<Severity>, bool);
 
 const MATCHES: Outcome = (None, true);
 const MISSES: Outcome = (None, false);
-const WARNED: Outcome = (Some(Severity::Warning), false);
 const REFUSED: Outcome = (Some(Severity::Error), false);
 
-/// `expected` has the outcomes at compatibility 0.5 and 0.6.
-fn check(settings: &[Setting], patterns: &[&str], name: &str, expected: [Outcome; 2]) {
+fn check(settings: &[Setting], patterns: &[&str], name: &str, expected: Outcome) {
     for (template, applies) in settings {
         for pattern in patterns {
             let text = template.replace('@', pattern);
-            let outcome = |version| {
-                let (config, report) = read(&format!("[broker]\ncompatibility = '{version}'\n{text}"));
-                let finding = report.diagnostics.iter().find(|it| it.code == Code::BadValue);
-                assert!(finding.is_none_or(|it| it.message.contains(pattern)), "{report}");
-                let matches = config.is_some_and(|it| applies(&BrokerPatterns::configured(&it.broker), name));
-                (finding.map(|it| it.severity), matches)
-            };
-            assert_eq!(["0.5", "0.6"].map(outcome), expected, "{text}");
+
+            let (config, report) = read(&format!("[broker]\n{text}"));
+            let finding = report.diagnostics.iter().find(|it| it.code == Code::BadValue);
+            assert!(finding.is_none_or(|it| it.message.contains(pattern)), "{report}");
+            let matches = config.is_some_and(|it| applies(&BrokerPatterns::new(&it.broker), name));
+            assert_eq!((finding.map(|it| it.severity), matches), expected, "{text}");
         }
     }
 }
 
 #[test]
-fn the_fixed_syntax_has_one_meaning_at_each_compatibility() {
+fn the_usual_syntax_has_its_own_separator() {
     let (dotted, slashed) = ([RETAIN, CREATE, DELETE, VIRTUAL], [CHANNELS, SEND, RECEIVE, ZONE]);
-    check(&dotted, &["a.>", "a.*", ">", "a.b"], "a.b", [MATCHES; 2]);
-    check(&dotted, &["a.>", "a.*", "a"], "a/b", [MISSES; 2]);
-    check(&slashed, &["a/#", "a/+", "#", "a/b"], "a/b", [MATCHES; 2]);
-    check(&slashed, &["a/#", "a/+", "a"], "a.b", [MISSES; 2]);
-    check(&[PREFIX], &["C.*.", "C", ""], "C.app.topic", [MATCHES; 2]);
+    check(&dotted, &["a.>", "a.*", ">", "a.b"], "a.b", MATCHES);
+    check(&dotted, &["a.>", "a.*", "a"], "a/b", MISSES);
+    check(&slashed, &["a/#", "a/+", "#", "a/b"], "a/b", MATCHES);
+    check(&slashed, &["a/#", "a/+", "a"], "a.b", MISSES);
+    check(&[PREFIX], &["C.*.", "C", ""], "C.app.topic", MATCHES);
 }
 
 #[test]
-fn the_other_syntax_is_reported_until_0_6_applies_it() {
-    check(&[RETAIN, CREATE, DELETE, VIRTUAL], &["a.#", "a.+", "#"], "a.b", [WARNED, MATCHES]);
-    check(&[RETAIN, VIRTUAL], &["a/#", "+/b"], "a/b", [WARNED, MATCHES]);
-    check(&[RETAIN, VIRTUAL, ZONE], &["+/$dots/a.>"], "a.b", [WARNED, MATCHES]);
-    check(&[CHANNELS, SEND, RECEIVE, ZONE], &["a.>", "a.*", ">"], "a.b", [WARNED, MATCHES]);
-    check(&[CHANNELS, SEND, RECEIVE, ZONE], &["*", ">"], "$topics", [WARNED, MISSES]);
-    check(&[CHANNELS], &["a.#"], "a.b", [REFUSED, MATCHES]);
-    check(&[PREFIX], &["C.+."], "C.app.topic", [WARNED, MATCHES]);
+fn the_other_syntax_applies_too() {
+    check(&[RETAIN, CREATE, DELETE, VIRTUAL], &["a.#", "a.+", "#"], "a.b", MATCHES);
+    check(&[RETAIN, VIRTUAL], &["a/#", "+/b"], "a/b", MATCHES);
+    check(&[RETAIN, VIRTUAL, ZONE], &["+/$dots/a.>"], "a.b", MATCHES);
+    check(&[CHANNELS, SEND, RECEIVE, ZONE], &["a.>", "a.*", ">"], "a.b", MATCHES);
+    check(&[CHANNELS, SEND, RECEIVE, ZONE], &["*", ">"], "$topics", MISSES);
+    check(&[CHANNELS], &["a.#"], "a.b", MATCHES);
+    check(&[PREFIX], &["C.+."], "C.app.topic", MATCHES);
 }
 
 #[test]
-fn a_misplaced_wildcard_is_reported_until_0_6_refuses_it() {
-    check(&[RETAIN, VIRTUAL], &["a#", "#/b", "topic://a/b"], "a/b", [WARNED, REFUSED]);
-    check(&[CREATE, DELETE], &["a/#", "#.b", "queue://a/b"], "a/b", [WARNED, REFUSED]);
-    check(&[CHANNELS, SEND, RECEIVE, ZONE], &["a/*", "a*", "a/>"], "a/b", [WARNED, REFUSED]);
-    check(&[SEND, RECEIVE, ZONE], &["/a/#", ""], "a/b", [WARNED, REFUSED]);
-    check(&[PREFIX], &["C.#.", "C.#"], "C.app.topic", [WARNED, REFUSED]);
-    check(&[VIRTUAL], &["a.>.c"], "a.b", [(Some(Severity::Warning), true), REFUSED]);
-    check(&[RETAIN, CREATE, DELETE, VIRTUAL], &["a*", "a..b", "a..#", ""], "a.b", [REFUSED; 2]);
+fn a_misplaced_wildcard_is_refused() {
+    check(&[RETAIN, VIRTUAL], &["a#", "#/b", "topic://a/b"], "a/b", REFUSED);
+    check(&[CREATE, DELETE], &["a/#", "#.b", "queue://a/b"], "a/b", REFUSED);
+    check(&[CHANNELS, SEND, RECEIVE, ZONE], &["a/*", "a*", "a/>"], "a/b", REFUSED);
+    check(&[SEND, RECEIVE, ZONE], &["/a/#", ""], "a/b", REFUSED);
+    check(&[PREFIX], &["C.#.", "C.#"], "C.app.topic", REFUSED);
+    check(&[VIRTUAL], &["a.>.c"], "a.b", REFUSED);
+    check(&[RETAIN, CREATE, DELETE, VIRTUAL], &["a*", "a..b", "a..#", ""], "a.b", REFUSED);
 }
 
 #[test]
@@ -92,28 +88,6 @@ fn a_level_wildcard_in_a_dead_letter_rule_is_reported() {
         let (config, report) = read(&format!("[[dlq_rule]]\naction = 'return'\ndest = '{pattern}'"));
         assert!(config.is_some(), "{report}");
         assert_eq!(report.diagnostics.iter().map(|it| it.code).collect::<Vec<_>>(), codes);
-    }
-}
-
-#[test]
-fn a_false_interest_setting_is_reported_while_its_meaning_may_surprise() {
-    for (table, versions) in [
-        ("[defaults.channel]", ["0.6", "0.7"]),
-        ("[[interest.rules]]\nchannels = '#'", ["0.6", "0.7"]),
-        ("[[channel]]\nname = 'rates'", ["0.5", "0.6"]),
-        ("[[policy]]\nchannel = '#'", ["0.5", "0.6"]),
-    ] {
-        let warnings = |version| {
-            let (_, report) = read(&format!(
-                "[broker]\ncompatibility = '{version}'\n{table}\ncan_send = false\ncan_receive = true"
-            ));
-            report
-                .diagnostics
-                .iter()
-                .filter(|it| (it.code, it.severity) == (Code::BadValue, Severity::Warning))
-                .count()
-        };
-        assert_eq!(versions.map(warnings), [1, 0], "{table}");
     }
 }
 
@@ -143,7 +117,7 @@ fn a_false_interest_setting_is_reported_if_it_is_overridden_for_all_its_channels
         (policy("a/#", false), policy("#", true), plain, 0),
         (policy("a/#", false), rule("a/b", true), plain, 0),
     ] {
-        let file = format!("[broker]\ncompatibility = '0.7'\n{off}{on}{channels}");
+        let file = format!("{off}{on}{channels}");
         let (_, report) = read(&file);
         let found: Vec<_> = report.diagnostics.iter().map(|it| (it.code, it.severity)).collect();
         assert_eq!(found, vec![(Code::BadValue, Severity::Warning); warnings], "{file}");

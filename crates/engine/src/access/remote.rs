@@ -5,7 +5,6 @@
 use crate::admin::{Origin, Response};
 use crate::state::State;
 use postroad_access::{ADMIN, Entries, Grants, ON_DESTINATIONS, Person, Policy};
-use postroad_model::login::user_name;
 use std::sync::{Arc, LazyLock};
 
 /// The user whose request is being carried out.
@@ -37,16 +36,11 @@ impl State {
         let home = match origin {
             Origin::Local => return,
             Origin::Peer(grants) => Grants::clone(grants).with_definitions(self),
-            Origin::OlderPeer => {
-                let name = user_name(principal);
-                Grants::unlimited(name.rsplit_once('@').map_or(name, |(user, _)| user))
-            }
         };
         let Person { user, groups } = home.person();
         let local = self.local_groups(user);
         let mut groups: Vec<String> = groups.iter().chain(local.into_iter().flatten()).cloned().collect();
-        // An older peer does not say whether its user is an administrator, so only a known user is restricted.
-        if !self.knows_users() || (matches!(origin, Origin::OlderPeer) && local.is_none()) {
+        if !self.knows_users() {
             groups.push(ADMIN.to_owned());
         }
         self.access.remote = Some(RemoteUser { principal: principal.to_owned(), groups, home });

@@ -171,9 +171,6 @@ impl Broker {
         {
             conn.warn_of(ineffective::of_message(&message.message, message.priority));
         }
-        if !self.storage.state.compatibility.has(Behaviour::VendorProperties) {
-            message.ignore_vendor_properties();
-        }
         if let Some(id) = message.message_id.as_mut().filter(|id| id.starts_with(DUPLICATE_ID)) {
             complete_duplicate_id(id, &placed);
         }

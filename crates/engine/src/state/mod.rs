@@ -118,13 +118,13 @@ pub(crate) struct State {
 impl State {
     /// Call it after a change of the settings or of the compatibility.
     pub(crate) fn parse_patterns(&mut self) {
-        self.runtime.patterns = BrokerPatterns::new(&self.settings, self.compatibility);
+        self.runtime.patterns = BrokerPatterns::new(&self.settings);
     }
 
     /// The state of a broker that has nothing yet.
     pub(crate) fn new(settings: BrokerSettings) -> Self {
         let runtime = Runtime {
-            patterns: BrokerPatterns::configured(&settings),
+            patterns: BrokerPatterns::new(&settings),
             broker_name: settings.name.as_str().into(),
             ..Runtime::default()
         };

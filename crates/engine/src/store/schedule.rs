@@ -568,7 +568,7 @@ impl State {
     /// The time as of which a publication that has become due is retained, if it asks for that (RP-2).
     fn retention_when_due(&self, key: StoreKey, body: BodyId, extra: Option<&Extra>) -> Option<WallMs> {
         let store = &self.stores[key];
-        if store.is_queue() || !self.bodies.get(body)?.asks_to_be_retained(self.compatibility) {
+        if store.is_queue() || !self.bodies.get(body)?.asks_to_be_retained() {
             return None;
         }
         let topic = extra.and_then(|extra| extra.topic.as_ref()).unwrap_or(&store.name);

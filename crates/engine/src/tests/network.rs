@@ -447,7 +447,6 @@ fn arriving((tag, transfer): (u64, Transfer)) -> Arriving {
         is_unanswered: false,
         import: None,
         may_mean_topic: false,
-        has_vendor_delay: false,
         has_ineffective: false,
     };
     Arriving { tag, number, stored, message, carried, foreign: None }

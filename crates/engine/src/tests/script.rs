@@ -39,7 +39,6 @@ use crate::command::{CloseMode, ConsumerSource, ConsumerSpec, IfOther, Leftover,
 use crate::{Command, ConnId, LinkNo, ProducerTarget};
 use postroad_amqp_codec::Value;
 use postroad_model::address::Address;
-use postroad_model::compatibility::Compatibility;
 use postroad_model::definition::{Definition, Noun};
 use postroad_model::dialect::{Dialect, Names};
 use postroad_model::refusal::Refusal;
@@ -375,8 +374,7 @@ fn consume(broker: &mut Broker, rest: &[&str]) -> Done {
 
 /// The source for a list of names in ActiveMQ's syntax.
 pub(super) fn composite(names: &str) -> ConsumerSource {
-    let (sources, _) =
-        Names::new(Dialect::ActiveMq, &"DLQ".into()).at(Compatibility::NEWEST).sources(names, None).unwrap();
+    let (sources, _) = Names::new(Dialect::ActiveMq, &"DLQ".into()).sources(names, None).unwrap();
     ConsumerSource::Composite(sources)
 }
 

@@ -34,9 +34,7 @@ impl Importer<'_> {
             } else if queues.is_empty() && entry.has_attribute("topic") {
                 (Fate::Needless, "topics store no messages, so they need no cleanup")
             } else if queues.is_empty()
-                || !queues
-                    .iter()
-                    .all(|queue| !queue.contains('$') && PatternSetting::Queues.is_portable(queue))
+                || !queues.iter().all(|queue| !queue.contains('$') && PatternSetting::Queues.is_usual(queue))
             {
                 (
                     Fate::Missing,

@@ -41,10 +41,10 @@ impl Importer<'_> {
             .collect();
         if let Some(why) = VirtualTopicRule::prefix_fault(&prefix) {
             return self.reading.whole(element, Fate::Missing, &format!("the prefix {why}"));
-        } else if !PatternSetting::VirtualPrefix.is_portable(&prefix) {
+        } else if !PatternSetting::VirtualPrefix.is_usual(&prefix) {
             return self.reading.whole(element, Fate::Missing, "the prefix has + or # as a level");
         } else if topics.is_empty()
-            || !topics.iter().all(|topic| PatternSetting::VirtualTopics.is_portable(topic))
+            || !topics.iter().all(|topic| PatternSetting::VirtualTopics.is_usual(topic))
         {
             return self.reading.whole(element, Fate::Missing, "the name is not a topic pattern");
         }

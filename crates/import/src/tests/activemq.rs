@@ -116,7 +116,6 @@ dead_letter_queue = "ActiveMQ.DLQ"
 reply_routing = "demand"
 dead_letter_routing = "demand"
 activemq_tools = true
-compatibility = "0.7"
 
 [[listener]]
 protocol = "openwire"

@@ -92,7 +92,6 @@ dead_letter_queue = "DLQ"
 default_xmitq = "QM2"
 max_message_size = "1026KiB"
 arrival_rename = "alias"
-compatibility = "0.7"
 
 [[listener]]
 protocol = "amqp"
@@ -293,7 +292,7 @@ SET AUTHREC PROFILE('@class') OBJTYPE(QUEUE) PRINCIPAL('deploy') AUTHADD(CRT)
 #[test]
 fn a_dump_of_a_queue_manager_is_imported_whole() {
     let imported = mqsc(DUMP, &options()).unwrap();
-    let expected = "[broker]\nname = \"QM7\"\nmax_message_size = \"4098KiB\"\ncompatibility = \"0.7\"\n\n\
+    let expected = "[broker]\nname = \"QM7\"\nmax_message_size = \"4098KiB\"\n\n\
                     [[queue]]\nname = \"APP.IN\"\ncapacity = 5000\nmax_delivery_attempts = -1\n\
                     mqi = { default_persistent = false, default_priority = 0, max_length = \"4MiB\" }";
     assert_eq!(tables(&imported), expected);

@@ -23,7 +23,6 @@ pub struct AliasSettings {
     /// Whether messages may be consumed through this name.
     pub get: bool,
     /// Queue from which consumers of this alias receive. Not set: the target.
-    // Cluster members of level 1 refuse a definition with this member.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub get_from: Option<String>,
     /// Default priority of messages sent to this name.

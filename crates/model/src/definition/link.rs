@@ -223,8 +223,7 @@ pub struct LinkSettings {
     /// Time without traffic after which the peer broker is considered down.
     #[schemars(extend("x-unit" = "ms"))]
     pub dead: u64,
-    /// Compression of the link's traffic. Not set: auto from compatibility 0.7; below that, only the peer broker may compress.
-    // Releases before 0.7 refuse a definition with this member or the next.
+    /// Compression of the link's traffic. Not set: auto.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub compression: Option<Compression>,
     /// Maximum number of bytes that the link sends per second, after compression. Not set: no limit.
@@ -253,8 +252,8 @@ pub struct LinkSettings {
     /// Maximum length, in hops, of routes that use this link. -1: no limit.
     #[schemars(range(min = -1))]
     pub consumer_ttl: i16,
-    /// Flow-control window: maximum number of a queue's messages in flight or unconsumed at the peer broker. From compatibility
-    /// 0.7, the default value does not count those in flight.
+    /// Flow-control window: maximum number of a queue's messages in flight or unconsumed at the peer broker. The default value
+    /// does not count those in flight.
     #[schemars(range(min = 1))]
     pub prefetch: u32,
     /// When the peer broker replenishes flow-control credit.
@@ -264,7 +263,6 @@ pub struct LinkSettings {
     /// Remote management access for operators who connect through this link.
     pub operators: Operators,
     /// Permissions of the peer broker on outbound connections. On inbound connections, its user's permissions apply.
-    // Cluster members of level 1 refuse a definition with this member.
     #[serde(skip_serializing_if = "LinkRights::is_default")]
     #[schemars(extend("default" = "unless-denied"))]
     pub rights: LinkRights,
@@ -277,7 +275,6 @@ pub struct LinkSettings {
     /// CA certificates (PEM) used to verify the peer broker. Empty: those in [tls].
     pub ca: String,
     /// Lowest TLS version of outbound connections. Not set: min_version of [tls].
-    // Releases before 0.7 refuse a definition with this member or the next.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tls_min_version: Option<TlsVersion>,
     /// Cipher suites of outbound connections, by their IANA names. Not set: ciphers of [tls].
@@ -323,7 +320,7 @@ impl Default for LinkSettings {
 }
 
 impl LinkSettings {
-    /// The default of `prefetch`. From compatibility 0.7 it does not count messages in flight (NET-407).
+    /// The default of `prefetch`. It does not count messages in flight (NET-407).
     pub const DEFAULT_PREFETCH: u32 = 1_000;
 
     /// Whether it has `compression` or `bandwidth`, which a peer before 0.7 ignores.

@@ -74,7 +74,6 @@ pub struct TopicSettings {
     /// Default content type of binary publications, such as those of MQTT 3.1.1.
     pub content_type: Option<String>,
     /// Whether durable subscriptions, shared subscriptions and retained publications are local or network-wide.
-    // Cluster members of level 1 refuse a definition with this member.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub subscriptions: Option<Subscriptions>,
     /// Attributes that apply only to MQI applications.

@@ -17,14 +17,12 @@ enum Form {
 }
 
 impl BulkPattern {
-    /// Reads a pattern. `refuses_slash_star` says whether `news/*` is refused, or read as a prefix; it is asked only for such a pattern.
+    /// Reads a pattern.
     ///
     /// # Errors
     /// Advice on the right spelling, if a wildcard is misplaced or belongs to the other separator.
-    pub fn parse(text: &str, refuses_slash_star: impl FnOnce() -> bool) -> Result<Self, String> {
-        let has_levels = text.split('.').any(is_wildcard)
-            || text.split('/').any(|level| level != "*" && is_wildcard(level))
-            || (text.split('/').any(|level| level == "*") && refuses_slash_star());
+    pub fn parse(text: &str) -> Result<Self, String> {
+        let has_levels = text.split('.').any(is_wildcard) || text.split('/').any(is_wildcard);
         if !has_levels {
             return Ok(Self(Form::Glob(text.to_owned())));
         }

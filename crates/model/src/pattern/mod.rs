@@ -2,17 +2,16 @@
 //!
 //! Users write levels between slashes (`news/+/eu`, `news/#`) or between dots (`order.*.eu`, `order.>`, `order.#`). A [`Pattern`] is
 //! the one stored form of these spellings. Text is converted when it enters the broker. A stored definition is never interpreted
-//! anew, so an upgrade changes no match, and older releases read the same meaning.
+//! anew, so an upgrade changes no match.
 
 mod bulk;
 mod process;
 mod syntax;
 
 pub use bulk::BulkPattern;
-pub use process::{BrokerPatterns, PatternSetting, Reading};
+pub use process::{BrokerPatterns, PatternSetting};
 pub use syntax::Syntax;
 
-use crate::compatibility::{Behaviour, Compatibility};
 use crate::definition::{BASE_TOPIC, Definition, Noun};
 use crate::fields::{Fault, Members};
 use crate::name::shorten;
@@ -241,19 +240,17 @@ impl Slot<'_> {
     }
 }
 
-/// Converts the patterns among new settings to their stored form, and returns the faults of those that have none. Below compatibility
-/// 0.5 they stay as they are written, and [`doubts`] names them.
-pub fn convert(noun: Noun, settings: &mut Members, compatibility: Compatibility) -> Vec<Fault> {
-    // Policies have always refused other spellings, and report their own faults.
+/// Converts the patterns among new settings to their stored form, and returns the faults of those that have none.
+pub fn convert(noun: Noun, settings: &mut Members) -> Vec<Fault> {
+    // Policies report their own faults.
     let is_policy = noun == Noun::Policy;
     let mut faults = Vec::new();
-    if is_policy || compatibility.has(Behaviour::PatternSpellings) {
-        for slot in slots(noun, settings) {
-            match Pattern::parse(slot.pattern(), slot.purpose) {
-                Ok(pattern) => slot.text.replace_range(slot.start.., pattern.as_str()),
-                Err(advice) if !is_policy => faults.push(slot.fault(advice)),
-                Err(_) => {}
-            }
+
+    for slot in slots(noun, settings) {
+        match Pattern::parse(slot.pattern(), slot.purpose) {
+            Ok(pattern) => slot.text.replace_range(slot.start.., pattern.as_str()),
+            Err(advice) if !is_policy => faults.push(slot.fault(advice)),
+            Err(_) => {}
         }
     }
     faults
@@ -328,16 +325,15 @@ mod tests {
     }
 
     #[test]
-    fn settings_are_converted_only_from_compatibility_0_5_on() {
+    fn new_settings_are_converted_and_stored_ones_are_doubted() {
         let link = |topics, queues| {
             let exclude = json!([{ "kind": "topic", "match": topics }, { "kind": "queue", "match": queues }]);
             Members::from_iter([("exclude".to_owned(), exclude)])
         };
         let mut settings = link("A.>", "B.#");
-        assert_eq!(convert(Noun::Link, &mut settings, Compatibility::V0_4), []);
-        assert_eq!((&settings, doubts(Noun::Link, settings.clone()).len()), (&link("A.>", "B.#"), 2));
-        assert_eq!(convert(Noun::Link, &mut settings, Compatibility::V0_5), []);
+        assert_eq!(doubts(Noun::Link, settings.clone()).len(), 2);
+        assert_eq!(convert(Noun::Link, &mut settings), []);
         assert_eq!(settings, link("+/$dots/A.>", "B.>"));
-        assert_eq!(convert(Noun::Link, &mut link("A", "B*"), Compatibility::V0_5)[0].path, "exclude.1.match");
+        assert_eq!(convert(Noun::Link, &mut link("A", "B*"))[0].path, "exclude.1.match");
     }
 }

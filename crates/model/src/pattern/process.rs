@@ -4,9 +4,8 @@
 //! uses only [`BrokerPatterns`].
 
 use super::{Pattern, Purpose, Syntax};
-use crate::compatibility::{Behaviour, Compatibility};
 use crate::name::normalise_channel_name;
-use crate::settings::{BrokerSettings, InterestRule, VirtualTopic, VirtualTopicRule};
+use crate::settings::{BrokerSettings, InterestRule, VirtualTopic};
 use postroad_topics::has_wildcards;
 
 /// A kind of process setting whose values are patterns.
@@ -26,31 +25,20 @@ pub enum PatternSetting {
     VirtualPrefix,
 }
 
-/// How [`Pattern::parse`] reads a text, compared with the fixed syntax that its setting has below compatibility 0.6.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Reading {
-    /// Both match the same names.
-    Same,
-    /// The text has wildcards that the fixed syntax takes literally.
-    Differs(Pattern),
-    /// The text would not match what it seems to. This is advice on the right spelling.
-    Refused(String),
-}
-
 impl PatternSetting {
-    /// The only syntax that the setting has below compatibility 0.6.
+    /// The syntax in which the setting is usually written, and in which its errors give advice.
     #[must_use]
-    pub const fn fixed_syntax(self) -> Syntax {
+    pub const fn usual_syntax(self) -> Syntax {
         match self {
             Self::CreatedChannels | Self::SharedChannels => Syntax::Slashes,
             Self::Queues | Self::RetainedTopics | Self::VirtualTopics | Self::VirtualPrefix => Syntax::Dots,
         }
     }
 
-    /// Whether a file may contain this text, which is in the fixed syntax.
+    /// Whether a text is well-formed in the usual syntax.
     #[must_use]
     pub fn accepts(self, text: &str) -> bool {
-        self.accepts_in(self.fixed_syntax(), text)
+        self.accepts_in(self.usual_syntax(), text)
     }
 
     fn accepts_in(self, syntax: Syntax, text: &str) -> bool {
@@ -68,47 +56,45 @@ impl PatternSetting {
     }
 
     /// Reads a text in any spelling.
-    #[must_use]
-    pub fn read(self, text: &str) -> Reading {
+    ///
+    /// # Errors
+    /// Advice on the right spelling, if the text would not match what it seems to.
+    pub fn parse(self, text: &str) -> Result<Pattern, String> {
         let is_of_queues = matches!(self, Self::Queues | Self::VirtualPrefix);
-        let parsed = match Pattern::parse(text, if is_of_queues { Purpose::Queues } else { Purpose::Topics })
-        {
-            Ok(parsed) => parsed,
-            Err(advice) => return Reading::Refused(advice),
-        };
-        let is_same = if parsed.syntax == self.fixed_syntax() {
+        let parsed = Pattern::parse(text, if is_of_queues { Purpose::Queues } else { Purpose::Topics })?;
+        let is_same = if parsed.syntax == self.usual_syntax() {
             parsed.levels() == text
         } else {
             text == ">" || !has_wildcards(parsed.as_str())
         };
-        if self.fixed_syntax() == Syntax::Slashes && (text.is_empty() || normalise_channel_name(text) != text)
+        if self.usual_syntax() == Syntax::Slashes && (text.is_empty() || normalise_channel_name(text) != text)
         {
-            Reading::Refused(
-                "a channel name is not empty, does not begin with /, and contains no // or \\".to_owned(),
-            )
+            Err("a channel name is not empty, does not begin with /, and contains no // or \\".to_owned())
+        } else if is_same && !self.accepts(text) {
+            Err(self.usual_syntax().advice())
         } else if is_same {
-            Reading::Same
+            Ok(self.verbatim(text))
         } else if parsed.syntax == Syntax::Dots && !self.accepts_in(Syntax::Dots, parsed.levels()) {
-            Reading::Refused("write each wildcard as * between dots, and leave no level empty".to_owned())
+            Err("write each wildcard as * between dots, and leave no level empty".to_owned())
         } else {
-            Reading::Differs(parsed)
+            Ok(parsed)
         }
     }
 
-    /// Whether a text is valid, and has the same meaning, at every compatibility.
+    /// Whether a text is valid, and has only wildcards of the usual syntax.
     #[must_use]
-    pub fn is_portable(self, text: &str) -> bool {
-        self.accepts(text) && self.read(text) == Reading::Same
+    pub fn is_usual(self, text: &str) -> bool {
+        self.parse(text).is_ok_and(|pattern| pattern == self.verbatim(text))
     }
 
-    /// The pattern in effect. A refused text keeps the fixed syntax: its file may name a lower compatibility than the broker has,
-    /// and then causes only a warning.
+    /// The pattern in effect. A cluster's stored settings may have a text that a file may not: it is matched as it is written.
     #[must_use]
-    pub fn pattern(self, text: &str, compatibility: Compatibility) -> Pattern {
-        match self.read(text) {
-            Reading::Differs(parsed) if compatibility.has(Behaviour::ProcessPatterns) => parsed,
-            _ => Pattern::verbatim(text.to_owned(), self.fixed_syntax()),
-        }
+    pub fn pattern(self, text: &str) -> Pattern {
+        self.parse(text).unwrap_or_else(|_| self.verbatim(text))
+    }
+
+    fn verbatim(self, text: &str) -> Pattern {
+        Pattern::verbatim(text.to_owned(), self.usual_syntax())
     }
 }
 
@@ -145,15 +131,15 @@ struct RuleValue {
     is_on: bool,
 }
 
-fn rule_values(rules: &[InterestRule], compatibility: Compatibility) -> Vec<RuleValue> {
-    if !compatibility.has(Behaviour::InheritedOff) || rules.iter().all(|rule| rule.switched_off.is_empty()) {
+fn rule_values(rules: &[InterestRule]) -> Vec<RuleValue> {
+    if rules.iter().all(|rule| rule.switched_off.is_empty()) {
         return Vec::new();
     }
     let mut values = Vec::new();
     for rule in rules {
         for (setting, is_on) in [("can_send", rule.can_send), ("can_receive", rule.can_receive)] {
             if is_on || rule.switched_off.iter().any(|it| it == setting) {
-                let channels = PatternSetting::SharedChannels.pattern(&rule.channels, compatibility);
+                let channels = PatternSetting::SharedChannels.pattern(&rule.channels);
                 values.push(RuleValue { channels, setting, is_on });
             }
         }
@@ -171,17 +157,16 @@ impl BrokerPatterns {
         decisive.is_some_and(|it| !it.is_on)
     }
 
-    /// Parses the patterns of a broker that runs at this compatibility.
+    /// Parses the patterns of these settings.
     #[must_use]
-    pub fn new(settings: &BrokerSettings, compatibility: Compatibility) -> Self {
+    pub fn new(settings: &BrokerSettings) -> Self {
         let list = |setting: PatternSetting, texts: &[String]| {
-            texts.iter().map(|text| setting.pattern(text, compatibility)).collect()
+            texts.iter().map(|text| setting.pattern(text)).collect()
         };
         let interest = |is_set: fn(&&InterestRule) -> bool| {
             let rules = settings.interest_rules.iter().filter(is_set);
-            rules.map(|rule| PatternSetting::SharedChannels.pattern(&rule.channels, compatibility)).collect()
+            rules.map(|rule| PatternSetting::SharedChannels.pattern(&rule.channels)).collect()
         };
-        let virtual_topic = |rule: &VirtualTopicRule| VirtualTopic::new(rule, compatibility);
         Self {
             auto_create_queues: list(PatternSetting::Queues, &settings.auto_create_queues),
             auto_create_channels: list(PatternSetting::CreatedChannels, &settings.auto_create_channels),
@@ -189,19 +174,13 @@ impl BrokerPatterns {
             retain_topics: list(PatternSetting::RetainedTopics, &settings.retain_topics),
             can_send: interest(|rule| rule.can_send),
             can_receive: interest(|rule| rule.can_receive),
-            switches: rule_values(&settings.interest_rules, compatibility),
+            switches: rule_values(&settings.interest_rules),
             keep_topic_mode: interest(|rule| rule.keep_topic_mode),
             zone_channels: list(
                 PatternSetting::SharedChannels,
                 settings.zone.as_ref().map_or(&[], |zone| &zone.channels),
             ),
-            virtual_topics: settings.virtual_topics.iter().map(virtual_topic).collect(),
+            virtual_topics: settings.virtual_topics.iter().map(VirtualTopic::new).collect(),
         }
-    }
-
-    /// The same at the configured compatibility, when no data directory has been read.
-    #[must_use]
-    pub fn configured(settings: &BrokerSettings) -> Self {
-        Self::new(settings, settings.compatibility.unwrap_or_default())
     }
 }

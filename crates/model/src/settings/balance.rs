@@ -6,7 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::num::NonZeroU8;
 
-/// The pools of an instance must fit into one entry of the network table, also at brokers of older releases.
+/// The pools of an instance must fit into one entry of the network table.
 const MAX_POOL_BYTES: usize = 2_048;
 
 /// How long a sender keeps the instance that was chosen for it.

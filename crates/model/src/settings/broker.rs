@@ -2,7 +2,6 @@
 
 use super::{ChannelSettings, DeadLetterRule, NamedObjectSettings, QueueSettings, UserLimits};
 use crate::compatibility::Compatibility;
-use crate::pattern::PatternSetting;
 use serde::{Deserialize, Serialize};
 
 /// Where an address or a definition leads when it names no kind (ADR-6).
@@ -62,7 +61,7 @@ pub struct Defaults {
     pub queue: QueueSettings,
     /// Defaults of native named objects.
     pub named_object: NamedObjectSettings,
-    /// Those of the channels' `can_send` and `can_receive` that are written as false. Earlier releases ignore this member.
+    /// Those of the channels' `can_send` and `can_receive` that are written as false.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub switched_off: Vec<String>,
 }
@@ -114,13 +113,6 @@ impl Zone {
     #[must_use]
     pub fn has_member(&self, broker: &str) -> bool {
         self.members.iter().any(|member| member == broker)
-    }
-
-    /// Whether the members share a channel at compatibility 0.5, for applications that embed the server.
-    #[must_use]
-    pub fn has_channel(&self, channel: &str) -> bool {
-        let parsed = |text: &String| PatternSetting::SharedChannels.pattern(text, Compatibility::V0_5);
-        self.channels.iter().map(parsed).any(|pattern| pattern.matches(channel))
     }
 }
 
@@ -250,31 +242,6 @@ pub struct BrokerSettings {
 }
 
 impl BrokerSettings {
-    /// Copies the settings that a reload of release 0.4 applied, and returns whether one has changed. It exists for applications
-    /// that embed the server: the broker itself uses `Config::engine_after_reload`.
-    pub fn follow(&mut self, new: &Self) -> bool {
-        let mut followed = self.clone();
-        followed.dead_letter_rules.clone_from(&new.dead_letter_rules);
-        followed.default_xmitq.clone_from(&new.default_xmitq);
-        followed.user_limits.clone_from(&new.user_limits);
-        followed.max_stored = new.max_stored;
-        followed.routing = new.routing;
-        followed.arrival_rename = new.arrival_rename;
-        followed.max_hops = new.max_hops;
-        followed.max_transit_queues = new.max_transit_queues;
-        followed.zone.clone_from(&new.zone);
-        followed.interest_rules.clone_from(&new.interest_rules);
-        (followed.interest_linger, followed.interest_grace) = (new.interest_linger, new.interest_grace);
-        followed.auto_create_queues.clone_from(&new.auto_create_queues);
-        followed.auto_create_channels.clone_from(&new.auto_create_channels);
-        followed.takes_queue_arguments = new.takes_queue_arguments;
-        followed.delete_unused_after = new.delete_unused_after;
-        followed.delete_unused_queues.clone_from(&new.delete_unused_queues);
-        let is_new = followed != *self;
-        *self = followed;
-        is_new
-    }
-
     /// The default settings at the newest compatibility value, which a new configuration file names. Test fixtures start from these.
     #[must_use]
     pub fn newest() -> Self {
@@ -286,7 +253,7 @@ impl Default for BrokerSettings {
     fn default() -> Self {
         Self {
             name: String::from("postroad"),
-            compatibility: None,
+            compatibility: Some(Compatibility::NEWEST),
             dead_letter_queue: String::from("DLQ"),
             dead_letter_rules: Vec::new(),
             default_xmitq: String::new(),

@@ -116,7 +116,7 @@ pub struct ChannelSettings {
     pub relay_max_hops: u8,
     /// Which stored events are sent to a peer broker when its first subscriber attaches.
     pub replay: Replay,
-    /// Which settings are its own. Cluster members below level 3 never see this member.
+    /// Which settings are its own.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(skip)]
     pub inheritance: Option<Box<Inheritance>>,

@@ -18,7 +18,7 @@ pub enum ObjectType {
     Exclusive,
     /// Competing consumers; each event goes to one of them.
     Shared,
-    /// Several consumers take turns, one event at a time. Below compatibility 0.4: the same as priority.
+    /// Several consumers take turns, one event at a time.
     Serial,
     /// The first consumer is active, and the next one takes over when it leaves.
     Priority,
@@ -195,7 +195,7 @@ pub struct NamedObjectSettings {
     /// Redelivery and dead letters.
     #[serde(flatten)]
     pub redelivery: RedeliverySettings,
-    /// Which settings are its own. Cluster members below level 3 never see this member.
+    /// Which settings are its own.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(skip)]
     pub inheritance: Option<Box<Inheritance>>,

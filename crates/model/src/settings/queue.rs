@@ -137,7 +137,7 @@ pub struct QueueSettings {
     /// Consumers at other brokers.
     #[serde(flatten)]
     pub forwarding: ForwardingSettings,
-    /// Which settings are its own. Cluster members below level 3 never see this member.
+    /// Which settings are its own.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(skip)]
     pub inheritance: Option<Box<Inheritance>>,

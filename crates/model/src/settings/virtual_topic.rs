@@ -1,7 +1,6 @@
 //! `[[virtual_topic]]`: queues that get a copy of each publication of the topic in their name (VT-1).
 
 use crate::address::unescape;
-use crate::compatibility::Compatibility;
 use crate::dialect::{is_pattern, topics_of_name};
 use crate::pattern::{Pattern, PatternSetting};
 use serde::{Deserialize, Serialize};
@@ -31,26 +30,7 @@ impl Default for VirtualTopicRule {
     }
 }
 
-// Applications that embed the server reach these methods through its `Config`. They read the patterns as compatibility 0.5 does.
 impl VirtualTopicRule {
-    /// See [`VirtualTopic::split`].
-    #[must_use]
-    pub fn split<'q>(&self, queue: &'q str) -> Option<(&'q str, &'q str)> {
-        VirtualTopic::new(self, Compatibility::V0_5).split(queue)
-    }
-
-    /// See [`VirtualTopic::topics_of`].
-    #[must_use]
-    pub fn topics_of(&self, queue: &str) -> Option<String> {
-        VirtualTopic::new(self, Compatibility::V0_5).topics_of(queue)
-    }
-
-    /// See [`VirtualTopic::has_topic`].
-    #[must_use]
-    pub fn has_topic(&self, topic: &str) -> bool {
-        VirtualTopic::new(self, Compatibility::V0_5).has_topic(topic)
-    }
-
     /// Why `prefix` can't be used, if so.
     #[must_use]
     pub fn prefix_fault(prefix: &str) -> Option<&'static str> {
@@ -72,15 +52,15 @@ pub struct VirtualTopic {
 
 impl Default for VirtualTopic {
     fn default() -> Self {
-        Self::new(&VirtualTopicRule::default(), Compatibility::NEWEST)
+        Self::new(&VirtualTopicRule::default())
     }
 }
 
 impl VirtualTopic {
-    pub(crate) fn new(rule: &VirtualTopicRule, compatibility: Compatibility) -> Self {
+    pub(crate) fn new(rule: &VirtualTopicRule) -> Self {
         Self {
-            topic: PatternSetting::VirtualTopics.pattern(&rule.topic, compatibility),
-            prefix: PatternSetting::VirtualPrefix.pattern(&rule.prefix, compatibility),
+            topic: PatternSetting::VirtualTopics.pattern(&rule.topic),
+            prefix: PatternSetting::VirtualPrefix.pattern(&rule.prefix),
             selector_aware: rule.selector_aware,
             needs_topic_permission: rule.needs_topic_permission,
         }
@@ -152,7 +132,7 @@ mod tests {
             ("orders.*", "Q_", "Q_invoices.eu", None),
         ] {
             let rule = VirtualTopicRule { topic: topic.into(), prefix: prefix.into(), ..Default::default() };
-            let rule = VirtualTopic::new(&rule, Compatibility::NEWEST);
+            let rule = VirtualTopic::new(&rule);
             assert_eq!(rule.topics_of(queue).as_deref(), expected, "{queue}");
         }
     }

@@ -5,7 +5,6 @@ use super::target::{Resolved, Target};
 use clap::Args;
 use postroad_api::{Items, Problem, Session};
 use postroad_client::{Url, UrlError};
-use postroad_model::compatibility::{Behaviour, Compatibility};
 use postroad_model::percent::percent_encoded;
 use postroad_model::url::{UrlParts, join_address, split_address};
 use postroad_tls::{Trust, read_key_pem, read_pem};
@@ -250,15 +249,6 @@ impl Api {
     /// The same for reads that may take only so long, all together.
     pub(crate) fn within(&self, limit: Duration) -> Self {
         Self { deadline: Some(Instant::now() + limit), ..self.clone() }
-    }
-
-    /// Whether the broker has the newer form of a behaviour. It counts as new if the user may not see its compatibility.
-    pub(crate) fn has(&self, behaviour: Behaviour) -> bool {
-        // Releases before 0.4 do not report one.
-        let compatibility = self.get(&Path::of("status")).and_then(|status| {
-            status.get("compatibility").map_or(Ok(Compatibility::V0_3), read::<Compatibility>)
-        });
-        compatibility.unwrap_or(Compatibility::NEWEST).has(behaviour)
     }
 
     /// Reads a resource as its type.

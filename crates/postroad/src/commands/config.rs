@@ -8,7 +8,6 @@ use super::print::{self, Column, cell};
 use clap::{Args, Subcommand};
 use postroad_api::{Change, Changed, ConfigDiff, Difference, Refused, Reload, StatusView, Thing};
 use postroad_config::Options;
-use postroad_model::compatibility::Behaviour;
 use postroad_model::definition::Noun;
 use serde_json::{Map, json};
 use std::path::{Path as FilePath, PathBuf};
@@ -46,7 +45,7 @@ enum Verb {
         /// The file, if not the one that the broker reads
         file: Option<PathBuf>,
     },
-    /// Apply the changes of the file; exits with 1 if one is refused or, from compatibility 0.4, needs a restart
+    /// Apply the changes of the file; exits with 1 if one is refused or needs a restart
     Reload {
         #[command(flatten)]
         caution: Caution,
@@ -127,9 +126,7 @@ fn reload(api: &Api, caution: Caution, sync: bool) -> Outcome {
     } else {
         print_reload(&outcome, caution.dry_run, sync)?;
     }
-    if outcome.refused.is_empty()
-        && (outcome.needs_restart.is_empty() || !api.has(Behaviour::ReloadNeedsRestart))
-    {
+    if outcome.refused.is_empty() && outcome.needs_restart.is_empty() {
         return Ok(());
     }
     let tense = if caution.dry_run { "would not be" } else { "were not" };
@@ -150,11 +147,7 @@ fn print_unapplied(refused: &[Refused], needs_restart: &[String]) -> Outcome {
 /// The changes of operators since the file was last read, and the definitions that the file lacks.
 fn unsaved(api: &Api) -> Outcome<(ConfigDiff, Vec<String>)> {
     let path = Path::of("config").word("diff");
-    let changes = match api.view(&path.clone().flag("last_read", true)) {
-        // Brokers before 0.4 know no other comparison.
-        Err(failure) if failure.code() == "BAD_VALUE" => return Ok((api.view(&path)?, Vec::new())),
-        other => other?,
-    };
+    let changes = api.view(&path.clone().flag("last_read", true))?;
     let on_disk: ConfigDiff = match api.view(&path) {
         // The errors of the file are told when it is saved.
         Err(failure) if failure.code() == "BAD_VALUE" => ConfigDiff::default(),

@@ -123,7 +123,6 @@ fn summary(answer: &Value) -> Outcome {
     if client.holds > 0 {
         rows.push(("oldest", age(client.held_ms)));
     }
-    // Older brokers do not report it.
     if let Some(transport) = read::<Option<ClientTransport>>(&answer["transport"])? {
         let timeout = transport.heartbeat_timeout_ms.map(|ms| format!("timeout {}", show_duration(ms)));
         rows.extend([

@@ -8,7 +8,6 @@ use super::rows::Rows;
 use super::values::name_matches;
 use clap::Args;
 use postroad_api::Remarks;
-use postroad_model::compatibility::Compatibility;
 use postroad_model::fields::{Fields, Members, Settings};
 use postroad_model::pattern;
 use serde::de::DeserializeOwned;
@@ -166,9 +165,9 @@ impl<T: DeserializeOwned> Kind<T> {
                 None => wanted != shown,
             }
         };
-        // A pattern is stored as it is written or converted, depending on the broker's compatibility.
+        // The broker converts new patterns, but keeps a stored one as it was written.
         let mut converted = wanted.clone();
-        let is_convertible = pattern::convert(S::NOUN, &mut converted, Compatibility::NEWEST).is_empty();
+        let is_convertible = pattern::convert(S::NOUN, &mut converted).is_empty();
         let differences: Vec<&str> = wanted
             .iter()
             .filter(|(setting, value)| !value.is_null() && differs(setting, value))

@@ -29,7 +29,7 @@ pub(crate) struct PurgeArgs {
     /// Only messages that match this selector
     #[arg(long, group = "which", value_name = "SELECTOR")]
     filter: Option<String>,
-    /// Only messages that arrived longer ago than this, such as 30m or 7d. Brokers before 0.7 select none
+    /// Only messages that arrived longer ago than this, such as 30m or 7d
     #[arg(long, group = "which", value_name = "TIME", value_parser = arrived_before)]
     older_than: Option<String>,
 }

@@ -4,7 +4,8 @@ use super::failure::{Failure, Outcome};
 use super::print;
 use clap::Args;
 use postroad_config::{Config, Listener, LogFormat, LogSettings, Options, Preset, Protocol};
-use postroad_server::{Compatibility, EngineThread, ServeOptions};
+use postroad_model::release;
+use postroad_server::{EngineThread, ServeOptions};
 use serde_json::json;
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
@@ -12,8 +13,8 @@ use std::path::{Path, PathBuf};
 /// Run a broker until SIGINT or SIGTERM
 ///
 /// Without a configuration file, the broker listens on this machine only (AMQP 5672, MQTT 1883, OpenWire 61616, HTTP 8161),
-/// requires no authentication, and auto-creates queues and channels. Unless a file, --compatibility or the data directory says
-/// otherwise, it behaves like release 0.3. For development, use 'postroad dev'. For production, start with 'postroad init'.
+/// requires no authentication, and auto-creates queues and channels. For development, use 'postroad dev'. For production,
+/// start with 'postroad init'.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -40,10 +41,9 @@ pub(crate) struct ServeCommand {
     /// Without a file: start with the settings of 'postroad init' (standard), or behave like a stock ActiveMQ (activemq)
     #[arg(long, value_name = "standard|activemq", env = "POSTROAD_PRESET", conflicts_with = "config")]
     preset: Option<Preset>,
-    /// The release whose behaviour the broker has, such as 0.5, or 'latest'; overrides the configuration and a preset. The data
-    /// directory remembers it
-    #[arg(long, value_name = "VERSION|latest", env = "POSTROAD_COMPATIBILITY")]
-    compatibility: Option<Compatibility>,
+    /// Has no effect. It is accepted so that scripts for earlier releases keep working; a version below 0.7 causes a warning
+    #[arg(long, value_name = "VERSION|latest", env = "POSTROAD_COMPATIBILITY", value_parser = release::ACCEPTED, hide_possible_values = true)]
+    compatibility: Option<String>,
     /// Without a file: require authentication, and define this administrator
     #[arg(long, value_name = "NAME", env = "POSTROAD_ADMIN_USER", conflicts_with_all = ["config", "without_logins"])]
     #[arg(
@@ -87,6 +87,7 @@ impl ServeCommand {
             log.format = LogFormat::Json;
         }
         let _log = start_log(&log)?;
+        check_compatibility(self.compatibility.as_deref());
         let without_file =
             || config_without_file(self.preset, self.admin_user.as_deref(), self.without_logins);
         let config = self.config.is_none().then(without_file).transpose()?;
@@ -101,7 +102,6 @@ impl ServeCommand {
             isolated: self.isolated,
             engine_thread: self.engine_thread.unwrap_or_default(),
             join: self.join,
-            compatibility: self.compatibility,
         };
         let served = match config {
             Some(config) => postroad_server::serve_without_file(config, &options),
@@ -141,6 +141,15 @@ fn start_log(settings: &LogSettings) -> Outcome<impl Sized + use<>> {
     Ok(log)
 }
 
+/// Warns if `--compatibility` or its variable asks for a behaviour that the broker no longer has.
+fn check_compatibility(value: Option<&str>) {
+    if let Some(value) = value.filter(|value| !release::is_current(value)) {
+        postroad_server::logging::warn_of_older_compatibility(&format!(
+            "--compatibility or POSTROAD_COMPATIBILITY is '{value}'"
+        ));
+    }
+}
+
 fn config_without_file(preset: Option<Preset>, admin: Option<&str>, without_logins: bool) -> Outcome<Config> {
     let password = postroad_config::ADMIN_PASSWORD;
     if admin.is_none() && !without_logins && std::env::var_os(password).is_some() {
@@ -159,7 +168,7 @@ fn log_settings(config: Option<&Path>) -> LogSettings {
     read.map(|config| config.log).unwrap_or_default()
 }
 
-/// Run a broker for development and tests, with the newest behaviour
+/// Run a broker for development and tests
 ///
 /// The broker listens on this machine only (AMQP 5672, MQTT 1883, OpenWire 61616, HTTP 8161), requires no authentication, and
 /// auto-creates queues and channels. When it is ready, it prints its addresses on standard output. It logs to standard error, and
@@ -197,9 +206,9 @@ pub(crate) struct DevCommand {
     /// Start with the settings of 'postroad init' (standard), or behave like a stock ActiveMQ (activemq)
     #[arg(long, value_name = "standard|activemq")]
     preset: Option<Preset>,
-    /// The release whose behaviour the broker has, such as that of your production brokers. The data directory remembers it
-    #[arg(long, value_name = "VERSION|latest", default_value = "latest")]
-    compatibility: Compatibility,
+    /// Has no effect. It is accepted so that scripts for earlier releases keep working; a version below 0.7 causes a warning
+    #[arg(long, value_name = "VERSION|latest", value_parser = release::ACCEPTED, hide_possible_values = true)]
+    compatibility: Option<String>,
     /// Require authentication, and define this administrator, with the password from POSTROAD_ADMIN_PASSWORD
     #[arg(long, value_name = "NAME", env = "POSTROAD_ADMIN_USER")]
     admin_user: Option<String>,
@@ -209,6 +218,7 @@ impl DevCommand {
     /// Runs the broker until it is stopped.
     pub(crate) fn run(self) -> Outcome {
         let _log = start_log(&LogSettings::default())?;
+        check_compatibility(self.compatibility.as_deref());
         let config = config_without_file(self.preset, self.admin_user.as_deref(), false)?;
         let temporary = self.temp.then(|| tempfile::Builder::new().prefix("postroad-").tempdir()).transpose();
         let temporary = temporary
@@ -221,7 +231,6 @@ impl DevCommand {
             data_dir: Some(data_dir.clone()),
             name: self.name.clone(),
             listeners: self.listeners(&config),
-            compatibility: Some(self.compatibility),
             ..ServeOptions::default()
         };
         let name = self.name.clone().unwrap_or_else(|| config.broker.name.clone());
@@ -248,15 +257,14 @@ impl DevCommand {
     }
 
     fn announcement(&self, name: &str, data_dir: &Path, addresses: &[(Protocol, SocketAddr)]) -> String {
-        let compatibility = self.compatibility;
         let urls = addresses.iter().map(|(protocol, at)| (protocol, format!("{}://{at}", protocol.as_str())));
         if self.json {
-            let mut members = json!({ "name": name, "compatibility": compatibility, "data_dir": data_dir.to_string_lossy() });
+            let mut members = json!({ "name": name, "compatibility": release::COMPATIBILITY, "data_dir": data_dir.to_string_lossy() });
             // The first listener of a protocol stands for it.
             urls.rev().for_each(|(protocol, url)| members[protocol.as_str()] = url.into());
             return members.to_string();
         }
-        let mut lines = vec![format!("Broker '{name}' is ready, with compatibility {compatibility}")];
+        let mut lines = vec![format!("Broker '{name}' is ready")];
         lines.extend(urls.map(|(protocol, url)| format!("  {:10}{url}", protocol.as_str())));
         lines.push(format!("  {:10}{}", "data", data_dir.display()));
         lines.join("\n")

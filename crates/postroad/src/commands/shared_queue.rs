@@ -97,15 +97,9 @@ fn sharing(queue: &str) -> Path {
 
 /// The name and id of the broker at which the command runs.
 fn own_broker(api: &Api, queue: &str) -> Outcome<NetworkBrokerView> {
-    if let Some(here) = api.view::<Topology>(&sharing(queue))?.here {
-        return Ok(here);
-    }
-    // Brokers before 0.5.
-    let status = api.get(&Path::of("status"))?;
-    Ok(NetworkBrokerView {
-        name: read(&status["name"])?,
-        id: read(&status["broker_id"])?,
-        ..Default::default()
+    let here = api.view::<Topology>(&sharing(queue))?.here;
+    here.ok_or_else(|| {
+        Failure::failed("the broker did not report its name and id: upgrade it to release 0.7 or later")
     })
 }
 

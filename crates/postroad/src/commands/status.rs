@@ -74,8 +74,7 @@ impl StatusCommand {
 fn summary(api: &Api, status: &Value, overview: &Overview) -> Outcome {
     let of = |name: &str| print::shown(&status[name]);
     let size = |name: &str| status[name].as_u64().map_or_else(|| "-".to_owned(), print::bytes);
-    // Releases before 0.6 lack this route.
-    let listeners = api.find(&Path::of("listeners"))?.unwrap_or_default();
+    let listeners = api.get(&Path::of("listeners"))?;
     let listeners = listeners["items"].as_array().into_iter().flatten().map(|it| {
         format!(
             "{}{}://{}",
@@ -86,15 +85,7 @@ fn summary(api: &Api, status: &Value, overview: &Overview) -> Outcome {
     });
     let rows = [
         ("name", of("name") + if status["is_suspended"] == true { " (suspended)" } else { "" }),
-        (
-            "version",
-            format!(
-                "{}, compatibility {}, oldest_release {}",
-                of("version"),
-                of("compatibility"),
-                of("oldest_release")
-            ),
-        ),
+        ("version", format!("{}, oldest_release {}", of("version"), of("oldest_release"))),
         ("uptime", super::lists::age(overview.uptime_seconds * 1_000)),
         ("listeners", listeners.collect::<Vec<_>>().join(" ")),
         ("connections", of("connections")),

@@ -14,7 +14,6 @@ use super::shared_queue;
 use super::values::bulk_pattern;
 use clap::{Args, Subcommand};
 use postroad_api::{DeletedView, Remarks, StoreView};
-use postroad_model::compatibility::Behaviour;
 use postroad_model::fields::{Described, Members};
 use postroad_model::settings::{ChannelSettings, QueueSettings};
 use serde::de::DeserializeOwned;
@@ -378,9 +377,7 @@ impl<S: Said> Verb<S> {
                 })
             }
             Self::Delete(deletion) => deletion.run(&api()?, kind),
-            Self::Purge { name, which, yes, .. }
-                if yes || !print::is_attended() || !api()?.has(Behaviour::PurgePrompt) =>
-            {
+            Self::Purge { name, which, yes, .. } if yes || !print::is_attended() => {
                 which.run(&api()?, &path(&name).word("purge"))
             }
             Self::Purge { name, which, .. } => {
@@ -401,7 +398,7 @@ impl<S: Said> Verb<S> {
 
 /// The stores whose names match a pattern, except transmission queues and those that the broker has created for itself.
 fn matching(api: &Api, kind: &Kind<impl DeserializeOwned>, pattern: &Name) -> Outcome<Vec<Name>> {
-    let wanted = bulk_pattern(api, &pattern.name)?;
+    let wanted = bulk_pattern(&pattern.name)?;
     let all = api.list(&Path::of(kind.collection))?;
     let names = all
         .iter()

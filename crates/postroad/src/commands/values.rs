@@ -1,9 +1,7 @@
 //! How single values are written on the command line.
 
-use super::api::Api;
 use super::failure::{Failure, Outcome};
 use super::print::harmless;
-use postroad_model::compatibility::Behaviour;
 use postroad_model::pattern::BulkPattern;
 
 /// Reads `A..B`, both included, either of which may be left out.
@@ -38,9 +36,9 @@ pub(crate) fn name_matches(pattern: &str, name: &str) -> bool {
     postroad_model::name::search_matches(pattern, name) || postroad_model::name::glob_matches(pattern, name)
 }
 
-/// Reads the pattern of a command that changes or deletes several destinations at this broker.
-pub(crate) fn bulk_pattern(api: &Api, text: &str) -> Outcome<BulkPattern> {
-    BulkPattern::parse(text, || api.has(Behaviour::SlashStarPatterns)).map_err(|advice| {
+/// Reads the pattern of a command that changes or deletes several destinations.
+pub(crate) fn bulk_pattern(text: &str) -> Outcome<BulkPattern> {
+    BulkPattern::parse(text).map_err(|advice| {
         Failure::failed(format!("'{}' is not a valid pattern", harmless(text))).with_advice(harmless(&advice))
     })
 }

@@ -5,7 +5,7 @@ use postroad_api::{Origin, Request, Response, StoreKind, ask};
 use postroad_client::codec::message::{Body, Message};
 use postroad_client::{Client, ConnectOptions, ReceiverOptions, SenderOptions};
 use postroad_config::{Config, Protocol};
-use postroad_server::{Broker, Compatibility, EngineThread, ServeOptions};
+use postroad_server::{Broker, EngineThread, ServeOptions};
 
 const FILE: &str = r#"
     listener = [{ protocol = "amqp", address = "127.0.0.1:0" }]
@@ -56,7 +56,6 @@ fn release_0_2() {
         coordinator.commit(coordinator.begin().await.unwrap()).await.unwrap();
         let mut changed = config.clone();
         changed.broker.max_hops += 1;
-        assert!(config.broker.clone().follow(&changed.broker));
         assert_eq!(broker.redefine(&changed).await.unwrap().refused, []);
     });
 }
@@ -81,8 +80,7 @@ fn release_0_4() {
 
 #[test]
 fn release_0_5() {
-    let options = ServeOptions { compatibility: Some(Compatibility::V0_5), ..ServeOptions::default() };
-    run(options, async |broker, _, client| {
+    run(ServeOptions::default(), async |broker, _, client| {
         client.limit_read_ahead(1 << 20);
         let request = Request::As {
             principal: "app".into(),
@@ -90,14 +88,13 @@ fn release_0_5() {
             request: Box::new(Request::Status),
         };
         let response = broker.admin().request(request).await;
-        assert!(matches!(response, Ok(Response::Status(status)) if status.compatibility == "0.5"));
+        assert!(matches!(response, Ok(Response::Status(status)) if status.compatibility == "0.7"));
     });
 }
 
 #[test]
 fn release_0_6() {
-    let options = ServeOptions { compatibility: Some(Compatibility::V0_6), ..ServeOptions::default() };
-    run(options, async |broker, _, _| {
-        assert_eq!(broker.admin().ask(ask::status()).await.unwrap().compatibility, "0.6");
+    run(ServeOptions::default(), async |broker, _, _| {
+        assert_eq!(broker.admin().ask(ask::status()).await.unwrap().compatibility, "0.7");
     });
 }

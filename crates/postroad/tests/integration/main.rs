@@ -5,6 +5,7 @@
 
 mod bad_input;
 mod cli;
+mod compatibility;
 mod embedding;
 mod journal;
 mod links;

@@ -32,7 +32,7 @@ impl Tables for Broker {
     }
 
     fn may_create(&self, target: PolicyTarget, name: &str) -> bool {
-        Policies::default().may_create(&BrokerPatterns::configured(&self.settings), target, name)
+        Policies::default().may_create(&BrokerPatterns::new(&self.settings), target, name)
     }
 
     fn object(&self, name: &str) -> Option<Object<'_>> {
@@ -57,7 +57,7 @@ impl Tables for Broker {
 
 impl Broker {
     pub(crate) fn new(name: &str) -> Self {
-        let settings = BrokerSettings { name: name.into(), ..BrokerSettings::newest() };
+        let settings = BrokerSettings { name: name.into(), ..BrokerSettings::default() };
         Self { settings, ..Self::default() }
     }
 

@@ -44,7 +44,7 @@ fn settings() -> impl Strategy<Value = BrokerSettings> {
                 routing: if explicit { Routing::Explicit } else { Routing::Learned },
                 auto_create_queues: patterns(">"),
                 auto_create_channels: patterns("#"),
-                ..BrokerSettings::newest()
+                ..BrokerSettings::default()
             }
         },
     )

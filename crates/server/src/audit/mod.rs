@@ -15,7 +15,6 @@ use postroad_api::{Changed, Reload};
 use postroad_api::{Notice, ask};
 use postroad_audit::{Anchor, Directory, Log};
 use postroad_config::{Config, SecurityMode};
-use postroad_model::compatibility::{Behaviour, Compatibility};
 use postroad_model::definition::Noun;
 use serde::Serialize;
 use serde_json::Value;
@@ -43,11 +42,8 @@ pub(crate) struct Record {
     pub(crate) peer: String,
     protocol: &'static str,
     pub(crate) action: String,
-    /// The resource as the request has spelled it, until [`Record::spell`].
+    /// The resource, in its canonical form if it has one.
     resource: String,
-    /// The one spelling of the resource, if that differs.
-    #[serde(skip)]
-    resolved: Option<String>,
     /// The number of messages.
     pub(crate) count: Option<u64>,
 }
@@ -58,7 +54,7 @@ impl Record {
         let peer = caller.map(|caller| caller.via.peer.to_string()).unwrap_or_default();
         let protocol = caller.map_or("link", |caller| caller.via.protocol.as_str());
         let (action, resource) = (bounded(action), bounded(resource));
-        Self { time: since_1970(), kind, user, peer, protocol, action, resource, resolved: None, count: None }
+        Self { time: since_1970(), kind, user, peer, protocol, action, resource, count: None }
     }
 
     /// The cause of the steps that a start, a signal or a rollout applies.
@@ -69,14 +65,7 @@ impl Record {
 
     /// Sets the one spelling of its resource.
     pub(crate) fn resolve(&mut self, resource: String) {
-        self.resolved = Some(bounded(resource));
-    }
-
-    fn spell(&mut self, compatibility: Compatibility) {
-        if let Some(resolved) = self.resolved.take().filter(|_| compatibility.has(Behaviour::AuditResources))
-        {
-            self.resource = resolved;
-        }
+        self.resource = bounded(resource);
     }
 
     /// Adds to the action what the request or its response said, if anything.
@@ -115,13 +104,13 @@ struct Pending {
 pub(crate) struct Audit(Option<(mpsc::Sender<Pending>, Directory)>);
 
 impl Audit {
-    pub(crate) fn new(config: &Config, compatibility: Compatibility) -> (Self, SecurityLog, Writers) {
+    pub(crate) fn new(config: &Config) -> (Self, SecurityLog, Writers) {
         let (sender, pending) = mpsc::channel(BACKLOG);
         let (security, security_writer) = SecurityLog::new(config);
         let directory = Directory::new(config.data_dir.clone());
         let audit = Self((config.security.mode != SecurityMode::Open).then(|| (sender, directory.clone())));
         let address = config.log.audit.clone();
-        let writer = Writer { pending, directory, address, compatibility, security: security.clone() };
+        let writer = Writer { pending, directory, address, security: security.clone() };
         (audit, security, Writers(writer, security_writer))
     }
 
@@ -157,7 +146,7 @@ impl Audit {
                 _ => format!("{}s/{name}", noun.as_str()),
             };
             let action = bounded(format!("{action} {}, to apply the configuration file", noun.named(name)));
-            Record { action, resource: bounded(resource), resolved: None, count, ..cause.clone() }
+            Record { action, resource: bounded(resource), count, ..cause.clone() }
         };
         let mut records = Vec::new();
         for (action, things) in
@@ -240,7 +229,6 @@ struct Writer {
     pending: mpsc::Receiver<Pending>,
     directory: Directory,
     address: Option<String>,
-    compatibility: Compatibility,
     security: SecurityLog,
 }
 
@@ -251,9 +239,6 @@ impl Writer {
             tokio::select! {
                 count = self.pending.recv_many(&mut batch, BACKLOG) => if count == 0 { return },
                 _ = stop.wait_for(|stop| *stop), if !self.pending.is_closed() => self.pending.close(),
-            }
-            for pending in &mut batch {
-                pending.record.spell(self.compatibility);
             }
             let records = batch.iter().map(|pending| pending.record.clone());
             let (changes, others) = records.partition(|record| record.kind == Kind::Change);

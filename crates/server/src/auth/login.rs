@@ -129,7 +129,7 @@ struct User {
 }
 
 impl User {
-    /// The broker drops the line end of a secret from a variable or a file. Its clients, and peers of release 0.4, may not.
+    /// The broker drops the line end of a secret from a variable or a file. Its clients may not.
     async fn has_password(&self, password: &str) -> bool {
         let trimmed = password.trim_end_matches(['\r', '\n']);
         self.password.is(trimmed).await || (trimmed != password && self.password.is(password).await)

@@ -15,7 +15,7 @@ use tokio::sync::watch;
 
 /// The path at which a leader hands out its charts.
 pub(crate) const CHARTS: &str = "/cluster/charts";
-/// The header with the anchors, as JSON. Releases before 0.7 send none.
+/// The header with the anchors, as JSON.
 pub(crate) const ANCHORS: HeaderName = HeaderName::from_static("postroad-audit-anchors");
 /// The time between two copies, and after a failed one.
 const INTERVAL: Duration = Duration::from_secs(30);

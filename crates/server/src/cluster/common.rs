@@ -11,8 +11,8 @@ use crate::cluster::rollout::{AppliedFile, Fingerprint};
 use crate::http::LoginTable;
 use postroad_cluster::{MemberId, Replication};
 use postroad_config::{Config, ReplicationMode, SecurityMode, SharedSettings, StandbyLoss, User};
-use postroad_model::compatibility::Compatibility;
 use postroad_model::definition::UserSettings;
+use postroad_model::release::is_current;
 use postroad_model::settings::BrokerSettings;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -31,7 +31,6 @@ pub(crate) struct Common {
     pub(super) former: Former,
     #[serde(default)]
     pub(super) file: AppliedFile,
-    /// Releases before 0.7 drop it.
     #[serde(default)]
     pub(crate) console_logins: LoginTable,
 }
@@ -92,7 +91,7 @@ pub(crate) struct Settings {
     pub(super) mode: SecurityMode,
     /// Passwords are salted codes; empty for a user without one.
     pub(crate) users: BTreeMap<String, UserSettings>,
-    /// See [`FilePasswords::joint_hash`]. Releases before 0.6 drop it.
+    /// See [`FilePasswords::joint_hash`].
     #[serde(default)]
     pub(super) joint_hash: String,
     #[serde(default)]
@@ -121,14 +120,14 @@ impl Settings {
         Ok(Self { shared: config.shared(name), mode: config.security.mode, users, joint_hash, company })
     }
 
-    /// The compatibility value that the members share, if their settings name one.
-    pub(crate) const fn compatibility(&self) -> Option<Compatibility> {
-        self.shared.broker.compatibility
+    /// The compatibility value at which members of release 0.7 run, if these settings name one.
+    pub(crate) fn compatibility(&self) -> Option<&str> {
+        self.shared.broker.compatibility.as_deref()
     }
 
-    /// The oldest release that can read these settings, if that is not every one. A release stops at a value that it does not know.
-    pub(crate) fn oldest_release(&self) -> Option<Compatibility> {
-        self.shared.broker.compatibility.filter(|value| *value > Compatibility::V0_4)
+    /// Whether the cluster last ran at a compatibility below 0.7. The first leader of this release ends that.
+    pub(super) fn is_older(&self) -> bool {
+        !self.compatibility().is_some_and(is_current)
     }
 
     /// Whether confirmations wait for the standby.
@@ -148,10 +147,7 @@ impl Settings {
     /// The settings that a file proposes in place of these. Takes a tenth of a second or more for each new password.
     pub(crate) fn proposed_by(&self, file: &Config) -> Result<Self, ServeError> {
         // The mode changes with a start only.
-        let mut settings = Self { mode: self.mode, ..Self::read(file, &self.shared.broker.name, self)? };
-        settings.shared.broker.compatibility =
-            settings.shared.broker.compatibility.or(self.shared.broker.compatibility);
-        Ok(settings)
+        Ok(Self { mode: self.mode, ..Self::read(file, &self.shared.broker.settings.name, self)? })
     }
 
     /// The configuration with which a machine leads. Its users only name their groups: logins go by [`Self::users`].
@@ -169,7 +165,7 @@ impl Settings {
 
     /// The broker settings with which this machine would lead after a reload of its file.
     pub(crate) fn broker_of(&self, file: &Config) -> BrokerSettings {
-        BrokerSettings { name: self.shared.broker.name.clone(), ..file.broker.clone() }
+        BrokerSettings { name: self.shared.broker.settings.name.clone(), ..file.broker.clone() }
     }
 
     /// Whether a user of a file has the password that the cluster knows.

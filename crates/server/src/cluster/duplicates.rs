@@ -10,7 +10,7 @@ use tokio::time::Instant;
 /// like one until the connection to its earlier process has ended, which takes less.
 const LASTING: Duration = Duration::from_secs(3);
 
-/// The random number of a process. Older versions tell none.
+/// The random number of a process.
 pub(super) type Process = Option<u64>;
 
 #[derive(Debug)]

@@ -78,7 +78,7 @@ fn is_proved(generation: &Generation, common: &Common) -> bool {
     [&common.secrets, &common.former.secrets].iter().any(|it| it.verify(&generation.proof) == statement)
 }
 
-/// Whether a caller is a member of an earlier generation of this broker. Releases before 0.4 name no broker.
+/// Whether a caller is a member of an earlier generation of this broker.
 pub(crate) fn is_earlier(caller: &MemberInfo, broker: BrokerId, generation: u64) -> bool {
     caller.generation < generation && caller.broker.is_none_or(|its| its == broker)
 }

@@ -4,8 +4,8 @@ use crate::cluster::duplicates::Process;
 use postroad_cluster::PROTOCOL;
 use postroad_config::{Config, SecurityMode};
 use postroad_durable::member::FORMAT;
-use postroad_model::compatibility::Compatibility;
 use postroad_model::id::BrokerId;
+use postroad_model::release::{COMPATIBILITY, is_current};
 use serde::{Deserialize, Serialize};
 
 /// A member's facts. Later versions may add some.
@@ -40,7 +40,10 @@ pub(crate) struct MemberInfo {
     /// The newest compatibility value that it knows. Releases before 0.5 name none.
     #[serde(default)]
     newest_compatibility: Option<String>,
-    /// The file with which it started. Releases before 0.5 name none.
+    /// The compatibility value at which it always runs. Release 0.7 names none, and runs at the cluster's.
+    #[serde(default)]
+    compatibility: Option<String>,
+    /// The file with which it started.
     #[serde(flatten)]
     pub(super) file: super::Fingerprint,
 }
@@ -62,9 +65,22 @@ pub(crate) enum Mismatch {
     )]
     Plain(String),
     #[error(
-        "compatibility {0} requires release {0} or later on every member: upgrade and start the member at {1}"
+        "the member at {address} runs Postroad {version}, which is too old for this cluster: stop it, upgrade it to release 0.8 or \
+         later, and start it"
     )]
-    Compatibility(Compatibility, String),
+    OlderRelease { address: String, version: String },
+    #[error(
+        "the member at {address} runs Postroad {version} at a compatibility below 0.7: stop all members, upgrade them to release \
+         0.8 or later, and then start them"
+    )]
+    OlderCompatibility { address: String, version: String },
+}
+
+impl Mismatch {
+    /// Whether an upgrade of the other member resolves it.
+    pub(crate) const fn is_too_old(&self) -> bool {
+        matches!(self, Self::OlderRelease { .. } | Self::OlderCompatibility { .. })
+    }
 }
 
 impl MemberInfo {
@@ -87,7 +103,8 @@ impl MemberInfo {
             site: config.cluster.site.clone(),
             broker: None,
             generation: 0,
-            newest_compatibility: Some(Compatibility::NEWEST.to_string()),
+            newest_compatibility: Some(COMPATIBILITY.to_owned()),
+            compatibility: Some(COMPATIBILITY.to_owned()),
             file: super::Fingerprint::default(),
         }
     }
@@ -103,10 +120,15 @@ impl MemberInfo {
         Some((self.address.parse::<axum::http::Uri>().ok()?.host()?.to_owned(), *port))
     }
 
-    /// Checks that both can be members of one cluster.
-    pub(crate) fn check(&self, other: &Self) -> Result<(), Mismatch> {
+    /// Checks that both can be members of one cluster. `shared` is the compatibility value in the cluster's settings.
+    pub(crate) fn check(&self, other: &Self, shared: Option<&str>) -> Result<(), Mismatch> {
         let weaker = |is_strong: bool| if is_strong { other } else { self }.address.clone();
-        if self.formats != other.formats {
+        let (address, version) = (other.address.clone(), other.version.clone());
+        if !other.newest_compatibility.as_deref().is_some_and(is_current) {
+            Err(Mismatch::OlderRelease { address, version })
+        } else if !other.compatibility.as_deref().or(shared).is_some_and(is_current) {
+            Err(Mismatch::OlderCompatibility { address, version })
+        } else if self.formats != other.formats {
             Err(Mismatch::Version(Box::new([other.clone(), self.clone()])))
         } else if self.secure != other.secure {
             Err(Mismatch::Open(weaker(self.secure)))
@@ -118,21 +140,43 @@ impl MemberInfo {
     }
 }
 
-/// Checks that a member can read the cluster's settings with this compatibility value. It would stop at one that it does not know.
-/// `info` is `None` for a member that has not been reached.
-pub(crate) fn check_compatibility(
-    wanted: Option<Compatibility>,
-    address: &str,
-    info: Option<&MemberInfo>,
-) -> Result<(), Mismatch> {
-    let newest = match info.and_then(|info| info.newest_compatibility.as_deref()) {
-        // An unknown value comes from a later release.
-        Some(version) => Compatibility::of_version(version).unwrap_or(Compatibility::NEWEST),
-        // Releases before 0.4 ignore the setting.
-        None => Compatibility::V0_4,
-    };
-    match wanted {
-        Some(wanted) if wanted > newest => Err(Mismatch::Compatibility(wanted, address.to_owned())),
-        _ => Ok(()),
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    fn own() -> MemberInfo {
+        MemberInfo::new(&Config::development("A"), "http://a.example:8161".to_owned())
+    }
+
+    /// The facts of a member of an earlier release, which knows this compatibility value.
+    fn earlier(newest: Option<&str>) -> MemberInfo {
+        let mut info = json!(own());
+        info.as_object_mut().unwrap().remove("compatibility");
+        info["newest_compatibility"] = json!(newest);
+        serde_json::from_value(info).unwrap()
+    }
+
+    #[test]
+    fn release_0_7_reads_its_own_value() {
+        assert_eq!(json!(own())["newest_compatibility"], "0.7");
+    }
+
+    #[test]
+    fn a_release_before_0_7_is_refused() {
+        for newest in [None, Some("0.5"), Some("0.6")] {
+            let checked = own().check(&earlier(newest), Some("0.7"));
+            assert!(matches!(checked, Err(Mismatch::OlderRelease { .. })), "{newest:?}");
+        }
+    }
+
+    #[test]
+    fn release_0_7_is_a_member_only_of_a_cluster_at_0_7() {
+        own().check(&earlier(Some("0.7")), Some("0.7")).unwrap();
+        for shared in [None, Some("0.3"), Some("0.6")] {
+            let checked = own().check(&earlier(Some("0.7")), shared);
+            assert!(matches!(checked, Err(Mismatch::OlderCompatibility { .. })), "{shared:?}");
+            own().check(&own(), shared).unwrap();
+        }
     }
 }

@@ -9,11 +9,14 @@ use crate::http::{Joined, Joining};
 use crate::reactor::tls::Certificates;
 use crate::startup::broker::Bound;
 use axum::body::Body;
-use axum::http::{Request, StatusCode, Uri, header};
+use axum::http::request::Builder;
+use axum::http::{Request, Response, StatusCode, Uri, header};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use hyper::body::Incoming;
 use postroad_config::{Config, Password, member_url};
 use postroad_durable::member::Transfer;
+use postroad_model::release::is_current;
 use postroad_tls::Vouching;
 use std::net::UdpSocket;
 use std::time::Duration;
@@ -26,6 +29,8 @@ const ADVERTISE: &str = "POSTROAD_ADVERTISE";
 const REST: Duration = Duration::from_millis(300);
 /// How often a new member asks for the state before it asks to join again.
 const TRIES: u32 = 100;
+/// The largest status of a broker, in bytes. It lists links and stopped definitions.
+const LONGEST_STATUS: usize = 16 << 20;
 
 /// Where somebody asks to join, and as whom.
 #[derive(Debug, PartialEq, Eq)]
@@ -151,6 +156,7 @@ async fn ask_everywhere(
                 Fetched::Later(why) => why,
             },
             Err(Refusal::Final(why)) => return Err(MemberError::Refused(contact.url.clone(), why).into()),
+            Err(Refusal::Older) => return Err(MemberError::OlderCluster(contact.url.clone()).into()),
             Err(Refusal::Later(why)) => why,
         };
         if told.get(&contact.url) != Some(&why) {
@@ -199,6 +205,40 @@ enum Refusal {
     /// Try again: the answer may differ in a moment.
     Later(String),
     Final(String),
+    /// The broker there runs at a compatibility below 0.7.
+    Older,
+}
+
+/// Sends a request with the contact's credentials.
+async fn ask(
+    contact: &Contact,
+    mut request: Builder,
+    body: Body,
+    certificates: &Certificates,
+) -> Result<Response<Incoming>, Refusal> {
+    if let Some(login) = &contact.login {
+        request = request.header(header::AUTHORIZATION, format!("Basic {}", STANDARD.encode(login)));
+    }
+    let request = request.body(body).map_err(|error| Refusal::Final(error.to_string()))?;
+    let answer = call::ask(&contact.url, certificates, request).await.map_err(Refusal::Later)?;
+    if answer.status() == StatusCode::SERVICE_UNAVAILABLE {
+        return Err(Refusal::Later(call::reason(answer).await));
+    }
+    Ok(answer)
+}
+
+/// Checks the broker's compatibility first, because an older release would admit this member.
+async fn check_compatibility(contact: &Contact, certificates: &Certificates) -> Result<(), Refusal> {
+    let answer = ask(contact, Request::get("/api/v1/status"), Body::empty(), certificates).await?;
+    if answer.status() != StatusCode::OK {
+        // The request to join reports wrong credentials. If it succeeds, the start checks the fetched settings.
+        return Ok(());
+    }
+    let text = axum::body::to_bytes(Body::new(answer), LONGEST_STATUS).await;
+    let text = text.map_err(|error| Refusal::Later(error.to_string()))?;
+    let status: serde_json::Value =
+        serde_json::from_slice(&text).map_err(|error| Refusal::Final(error.to_string()))?;
+    if status["compatibility"].as_str().is_some_and(is_current) { Ok(()) } else { Err(Refusal::Older) }
 }
 
 async fn ask_to_join(
@@ -206,22 +246,15 @@ async fn ask_to_join(
     joining: &Joining,
     certificates: &Certificates,
 ) -> Result<Joined, Refusal> {
-    let later = |error: &dyn std::fmt::Display| Refusal::Later(error.to_string());
+    check_compatibility(contact, certificates).await?;
     let body = serde_json::to_vec(joining).map_err(|error| Refusal::Final(error.to_string()))?;
-    let mut request = Request::post("/api/v1/members").header(header::CONTENT_TYPE, "application/json");
-    if let Some(login) = &contact.login {
-        request = request.header(header::AUTHORIZATION, format!("Basic {}", STANDARD.encode(login)));
+    let request = Request::post("/api/v1/members").header(header::CONTENT_TYPE, "application/json");
+    let answer = ask(contact, request, Body::from(body), certificates).await?;
+    if answer.status() != StatusCode::OK {
+        return Err(Refusal::Final(call::reason(answer).await));
     }
-    let request = request.body(Body::from(body)).map_err(|error| Refusal::Final(error.to_string()))?;
-    let answer = call::ask(&contact.url, certificates, request).await.map_err(|error| later(&error))?;
-    let status = answer.status();
-    match status {
-        StatusCode::OK => {}
-        StatusCode::SERVICE_UNAVAILABLE => return Err(Refusal::Later(call::reason(answer).await)),
-        _ => return Err(Refusal::Final(call::reason(answer).await)),
-    }
-    let text =
-        axum::body::to_bytes(Body::new(answer), call::LONGEST_ANSWER).await.map_err(|error| later(&error))?;
+    let text = axum::body::to_bytes(Body::new(answer), call::LONGEST_ANSWER).await;
+    let text = text.map_err(|error| Refusal::Later(error.to_string()))?;
     serde_json::from_slice(&text).map_err(|error| Refusal::Final(error.to_string()))
 }
 

@@ -117,10 +117,10 @@ pub(crate) fn views(group: &Group, transport: &Transport) -> Vec<MemberView> {
         let (behind, disk_full) =
             (group.last().saturating_sub(has), lacks_space || (level.is_some() && priority.is_none()));
         let info = if is_own { Some(transport.info().clone()) } else { transport.info_of(member) };
-        let (address, version) = (address.clone(), info.map(|info| info.version));
+        let too_old = transport.too_old(member);
         let view = MemberView {
             member,
-            address,
+            address: address.clone(),
             site: sites.get(&member).cloned(),
             role,
             reached,
@@ -128,7 +128,8 @@ pub(crate) fn views(group: &Group, transport: &Transport) -> Vec<MemberView> {
             behind,
             disk_full,
             priority,
-            version,
+            too_old: too_old.is_some(),
+            version: too_old.or(info.map(|info| info.version)),
             level,
             differs,
             twin: transport.twin(member),

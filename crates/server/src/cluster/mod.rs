@@ -6,7 +6,7 @@
 //! Where to look: `roles` (the roles, one after the other), `follow` (the loop of a follower), `lead` (what a leader's engine loop has to
 //! do with the others), `transport` (packets between members), `relay`, `pacing` and `pipe` (clients of a follower),
 //! `file_passwords` (logins without hashing), `join`, `fetch` and `state` (how a member gets its state), `health` (its report),
-//! `call` (requests to other members), `info` (which machines can work together), `common` (settings and users of all members),
+//! `call` (requests to other members), `info` and `older` (which machines can work together), `common` (settings and users of all members),
 //! `rollout` (when a changed file applies), `secrets` (how they know each other), `damage` (messages that the leader can't read), `requests` (changes of the members),
 //! `duplicates` (two processes as one member), `charts` (a copy of the leader's), `moves` (new addresses), `failures` (leaders that keep failing), `sites` (active and standby), `backfill` (a member catches up from disk), `takeover` (a forced
 //! site switch), `fencing` (a broker that was replaced), `retired` (data that must not be served again).
@@ -28,6 +28,7 @@ mod info;
 mod join;
 mod lead;
 mod moves;
+mod older;
 mod pacing;
 mod pipe;
 mod relay;
@@ -47,9 +48,10 @@ pub(crate) use common::{Amendment, Common};
 pub(crate) use damage::{Lacking, MESSAGES, repair};
 pub(crate) use gate::MemberGate;
 pub(crate) use health::SLOW_FOR_MS;
-pub(crate) use info::{MemberInfo, check_compatibility};
+pub(crate) use info::{MemberInfo, Mismatch};
 pub(crate) use join::{Entered, advertised, is_bootstrapping, join};
 pub(crate) use lead::{FromMember, LeaderTasks, Reason};
+pub(crate) use older::FIXED_COMPATIBILITY;
 pub(crate) use postroad_api::MemberView;
 pub(crate) use relay::{DRAIN, RELAY, no_quorum};
 pub(crate) use requests::Change;
@@ -82,6 +84,12 @@ pub enum MemberError {
     /// The cluster refused the request to join.
     #[error("{0} refuses the request to join: {1}")]
     Refused(String, String),
+    /// The cluster at this address runs, and must be upgraded as a whole.
+    #[error(
+        "the cluster at {0} is running at a compatibility below 0.7, so this release can't become its member. Stop all members, \
+         upgrade them, and then start them: see CHANGELOG.md"
+    )]
+    OlderCluster(String),
     /// The other members would not believe this machine's certificate.
     #[error(
         "can't join the cluster, because the other members would not trust this machine's certificate for {host}: {why}. Add \

@@ -127,7 +127,7 @@ impl Relay {
         places.serve(listener, certificates, router, stopped).await;
     }
 
-    /// Turns new clients away, and has the leader drain the others. A leader before 0.7 refuses that.
+    /// Turns new clients away, and has the leader drain the others.
     pub(super) async fn drain(self) {
         self.stopping.send_replace(true);
         let leader = self.leader.borrow().clone();

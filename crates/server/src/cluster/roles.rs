@@ -1,6 +1,7 @@
 //! The roles of a member, one after the other: it follows, leads, fetches the state, and begins again on its folder.
 
 use crate::clock::Clock;
+use crate::cluster::Common;
 use crate::cluster::MemberGate;
 use crate::cluster::backfill::Backfills;
 use crate::cluster::common::Settings;
@@ -23,6 +24,7 @@ use postroad_config::Config;
 use postroad_durable::member::{Identity, RetentionLimits};
 use postroad_durable::{OpenedFollower, Reading};
 use postroad_journal::{Error, Operation, Writer};
+use postroad_model::release::COMPATIBILITY;
 use std::time::Duration;
 use tokio::runtime::Runtime;
 use tokio::sync::mpsc;
@@ -93,7 +95,14 @@ impl Node<'_> {
                     opened.follower.flush().map_err(|error| ServeError::Engine(error.into()))?;
                     let recorded = &opened.follower.group().members().addresses;
                     let moves = Moves::new(&self.config.cluster.moved, (identity.me, recorded), &self.bound)?;
-                    let info = self.info(&opened, &moves)?;
+                    let common: Common = serde_json::from_str(&opened.follower.identity().settings)
+                        .map_err(MemberError::from)?;
+                    if common.settings.is_older() {
+                        let mut others = moves.addresses(recorded);
+                        others.remove(&identity.me);
+                        self.check_stopped(&others.into_values().collect::<Vec<_>>(), &certificates)?;
+                    }
+                    let info = self.info(&opened, &moves, &common)?;
                     transport.insert(Transport::start(
                         identity.me,
                         &self.config,
@@ -111,8 +120,20 @@ impl Node<'_> {
         }
     }
 
+    /// Checks that the members at these addresses no longer run an older release. Nothing has been appended to the journal yet.
+    fn check_stopped(&self, others: &[String], certificates: &Certificates) -> Result<(), ServeError> {
+        let checking = async { Ok(super::older::check_stopped(others, certificates).await?) };
+        // Members that start together must not wait for each other.
+        self.runtime.block_on(turning_away(&self.bound, certificates, false, checking))
+    }
+
     /// This member's facts. Its address is the one that the cluster knows, unless it has moved.
-    fn info(&self, opened: &OpenedFollower, moves: &Moves) -> Result<MemberInfo, MemberError> {
+    fn info(
+        &self,
+        opened: &OpenedFollower,
+        moves: &Moves,
+        common: &Common,
+    ) -> Result<MemberInfo, MemberError> {
         let group = opened.follower.group();
         let address =
             &moves.address(group.me(), group.members().addresses.get(&group.me()).ok_or(Fault::Removed)?);
@@ -127,7 +148,7 @@ impl Node<'_> {
         let id = opened.follower.engine().broker_id();
         info.broker = Some(id);
         match Fingerprint::of(self.founding_file.as_ref().unwrap_or(&self.config), id) {
-            Ok(file) => info.file = file,
+            Ok(file) => info.file = file.spelled_like(&common.file.fingerprint()),
             Err(error) => {
                 tracing::error!(%error, "failed to compare this member's configuration file with the other members' files");
             }
@@ -191,22 +212,23 @@ impl Node<'_> {
         transport: &Transport,
         engine: mpsc::UnboundedSender<FromMember>,
     ) -> Result<Settings, ServeError> {
-        let settings = transport.common().settings.clone();
+        let mut settings = transport.common().settings.clone();
         if settings.mode != self.config.security.mode {
             // Only members of one mode elect each other, so most of them were started with this one.
             tracing::warn!(
                 "[security] mode changed at restart: applying the settings and users from this file to the cluster"
             );
-            let compatibility = settings.shared.broker.compatibility;
             let mut settings = settings.proposed_by(&self.config)?;
-            if let Err(error) = transport.check_compatibility(&self.config) {
-                tracing::warn!(%error, "compatibility was not changed: the cluster keeps its current setting");
-                settings.shared.broker.compatibility = compatibility;
-            }
             settings.mode = self.config.security.mode;
             let amendment = Amendment::Settings(Box::new(settings.clone()));
             drop(engine.send(FromMember::Amend(amendment, tokio::sync::oneshot::channel().0)));
             return Ok(settings);
+        }
+        if settings.is_older() {
+            // This admits members of release 0.7, so it must follow the engine's migration in the log. The engine loop proposes it.
+            settings.shared.broker.compatibility = Some(COMPATIBILITY.to_owned());
+            let amendment = Amendment::Settings(Box::new(settings.clone()));
+            drop(engine.send(FromMember::Amend(amendment, tokio::sync::oneshot::channel().0)));
         }
         if !self.config.development {
             let (common, options) = (transport.common(), self.options.clone());
@@ -238,9 +260,7 @@ impl Node<'_> {
         let (leader, known) = tokio::sync::watch::channel(None);
         tracing::info!(member = identity.me, "a member of a cluster");
         let sockets = self.sockets()?;
-        let configured = transport.common().settings.shared.broker.compatibility;
-        let compatibility = configured.unwrap_or_else(|| follower.engine().default_compatibility());
-        let host_watch = crate::startup::broker::watch_hosts(&sockets, &self.config, compatibility)?;
+        let host_watch = crate::startup::broker::watch_hosts(&sockets, &self.config)?;
         let security = crate::audit::SecurityLog::of_follower(&self.config, self.runtime);
         let relay =
             Relay::new(&self.config, known, transport.clone(), certificates.clone(), host_watch, security);

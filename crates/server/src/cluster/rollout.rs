@@ -17,6 +17,7 @@ use postroad_cluster::MemberId;
 use postroad_config::{Config, OauthSettings};
 use postroad_model::id::BrokerId;
 use postroad_model::refusal::Code;
+use postroad_model::release;
 use postroad_model::settings::BrokerSettings;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -29,10 +30,11 @@ const INTERVAL: Duration = Duration::from_millis(200);
 
 /// How long the member that completes a rollout is not ready at most.
 const APPLY_WITHIN: Duration = Duration::from_secs(10);
-/// Members before 0.6 digest no larger `max_message_size`. The whole value is the part [`SIZE`], which they lack.
+/// The part [`SETTINGS`] digests no larger `max_message_size`, because stored fingerprints do not. The part [`SIZE`] has the whole value.
 const DIGESTED_SIZE: u64 = 16 << 20;
 const SIZE: &str = "max_message_size";
-/// The settings that 0.5 lacks. They are digested only if they differ from their defaults, so that an upgrade changes no fingerprint.
+const SETTINGS: &str = "settings";
+/// Settings that are digested only if they differ from their defaults, so that adding one changes no fingerprint.
 const NEWER_SETTINGS: [&str; 8] = [
     "accept_id_tokens",
     "audience_claim",
@@ -48,14 +50,17 @@ const NEWER_SETTINGS: [&str; 8] = [
 type Parts = BTreeMap<String, String>;
 
 /// The parts of a file that the members share. Empty for a member without a file.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Fingerprint {
-    /// The parts that 0.6 knows. It takes any other part in this map for a change of the file.
+    /// The parts that every fingerprint has. Members take any other part in this map for a change of the file.
     #[serde(default, rename = "file")]
     parts: Parts,
-    /// The parts since 0.7. They count only where both fingerprints have them.
+    /// The parts that count only where both fingerprints have them.
     #[serde(default, rename = "further_parts")]
     further: Parts,
+    /// The digests of the part [`SETTINGS`] with each value of `compatibility`, and with none. Release 0.7 includes that key.
+    #[serde(skip)]
+    spellings: Vec<String>,
 }
 
 impl Fingerprint {
@@ -82,26 +87,44 @@ impl Fingerprint {
         let written = config.definitions.iter().map(|defined| &defined.written);
         let definitions: BTreeMap<_, _> = written.map(|it| (it.noun.named(&it.name), &it.settings)).collect();
         let mut shared = config.shared("");
-        let size = shared.broker.max_message_size;
-        shared.broker.max_message_size = size.min(DIGESTED_SIZE);
+        let size = shared.broker.settings.max_message_size;
+        shared.broker.settings.max_message_size = size.min(DIGESTED_SIZE);
         // Members of all releases digest these in this form. Each further shared setting is a part of its own.
         let mut further = postroad_model::fields::held(&shared);
         let mut take = |name: &str| further.remove(name).unwrap_or_default();
         let broker = without_newer_defaults::<BrokerSettings>(take("broker"));
         let cluster = json!([take("replication"), take("on_standby_loss")]);
-        let settings = json!([broker, config.broker.defaults, take("dead_letters"), cluster]);
+        let mut settings = json!([broker, config.broker.defaults, take("dead_letters"), cluster]);
         let digest = |text: String| STANDARD.encode(digest::digest(&digest::SHA256, text.as_bytes()));
+        let mut spelled = |compatibility: Option<&str>| {
+            settings[0]["compatibility"] = json!(compatibility);
+            digest(settings.to_string())
+        };
+        let spellings = release::ACCEPTED.map(Some).into_iter().chain([None]).map(&mut spelled).collect();
         let parts = [
             (
                 "definitions",
                 if definitions.is_empty() { String::new() } else { digest(json!(definitions).to_string()) },
             ),
             (SIZE, size.to_string()),
-            ("settings", digest(settings.to_string())),
+            (SETTINGS, spelled(Some(release::COMPATIBILITY))),
             ("users or secrets", if has_secrets { slow_digest(&logins, salt) } else { String::new() }),
         ];
         let further = further.into_iter().map(|(part, value)| (part, digest(value.to_string()))).collect();
-        Ok(Self { parts: parts.map(|(part, digest)| (part.to_owned(), digest)).into(), further })
+        Ok(Self { parts: parts.map(|(part, digest)| (part.to_owned(), digest)).into(), further, spellings })
+    }
+
+    /// This fingerprint with the other one's digest of the settings, if the settings differ only in `compatibility`.
+    pub(crate) fn spelled_like(mut self, other: &Self) -> Self {
+        let knows = |one: &Self, another: &Self| {
+            another.parts.get(SETTINGS).is_some_and(|digest| one.spellings.contains(digest))
+        };
+        if (knows(&self, other) || knows(other, &self))
+            && let Some(digest) = other.parts.get(SETTINGS)
+        {
+            self.parts.insert(SETTINGS.to_owned(), digest.clone());
+        }
+        self
     }
 
     /// Whether this file applies without a reload. One without any of the applied definitions or users does not: a member that joined
@@ -118,7 +141,7 @@ impl Fingerprint {
     }
 
     /// Whether two members, perhaps of different releases, have the same file.
-    fn agrees_with(&self, other: &Self) -> bool {
+    pub(crate) fn agrees_with(&self, other: &Self) -> bool {
         self.parts == other.parts && self.differences(other).is_empty()
     }
 
@@ -153,7 +176,7 @@ fn slow_digest(text: &str, salt: BrokerId) -> String {
     STANDARD.encode(hashed)
 }
 
-/// The file that the cluster applied last. It is empty after a leader before 0.5 has changed the shared state.
+/// The file that the cluster applied last. It is empty in a state that a release before 0.5 has stored.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct AppliedFile {
     /// False in that case only.
@@ -180,8 +203,12 @@ impl AppliedFile {
         }
     }
 
-    fn fingerprint(&self) -> Fingerprint {
-        Fingerprint { parts: self.fingerprint.clone(), further: self.further_parts.clone() }
+    pub(super) fn fingerprint(&self) -> Fingerprint {
+        Fingerprint {
+            parts: self.fingerprint.clone(),
+            further: self.further_parts.clone(),
+            spellings: Vec::new(),
+        }
     }
 }
 
@@ -198,7 +225,7 @@ impl Transport {
     fn proposal_of(&self, member: MemberId) -> Option<Fingerprint> {
         let info = self.latest_info(member)?;
         let is_overruled = self.common().file.overruled.contains(&info.process);
-        Some(info.file).filter(|file| !file.parts.is_empty() && !is_overruled)
+        (!info.file.parts.is_empty() && !is_overruled).then(|| info.file.spelled_like(&self.info().file))
     }
 
     /// The parts in which the file with which a member started differs from the cluster's, or else from this member's.
@@ -261,15 +288,13 @@ impl MemberGate {
         let transport = self.transport();
         let is_postponed = outcome.refused.iter().any(|it| it.code == Code::DiskFull.as_str());
         let before = transport.common().file.clone();
-        if is_postponed || (fingerprint == before.fingerprint() && outcome.refused == before.refused) {
+        let fingerprint = fingerprint.spelled_like(&before.fingerprint());
+        let is_same = fingerprint.parts == before.fingerprint && fingerprint.further == before.further_parts;
+        if is_postponed || (is_same && outcome.refused == before.refused) {
             return Ok(());
         }
         let infos = transport.addresses().into_keys().filter_map(|member| transport.latest_info(member));
-        let overruled = if fingerprint == before.fingerprint() {
-            before.overruled
-        } else {
-            infos.map(|info| info.process).collect()
-        };
+        let overruled = if is_same { before.overruled } else { infos.map(|info| info.process).collect() };
         let applied = AppliedFile::new(fingerprint, overruled, outcome.refused.clone());
         let amended = self.amend(Amendment::File(applied)).await;
         amended.ok_or_else(|| "the members have not confirmed the new configuration: reload again".to_owned())
@@ -285,7 +310,7 @@ mod tests {
     }
 
     #[test]
-    fn release_0_6_sees_only_its_own_parts() {
+    fn a_further_part_counts_only_where_both_fingerprints_have_it() {
         let of = |tools: bool| {
             let mut config = Config { file: Some("postroad.toml".into()), ..Config::development("A") };
             config.tools.activemq_tools = tools;
@@ -297,9 +322,28 @@ mod tests {
         assert_eq!(names, ["definitions", SIZE, "settings", "users or secrets"]);
         assert_eq!(json!(plain)["file"], stored["fingerprint"]);
 
-        let of_0_6: Fingerprint = serde_json::from_value(json!({ "file": stored["fingerprint"] })).unwrap();
-        assert!(with_tools.agrees_with(&of_0_6) && !with_tools.supersedes(&of_0_6));
+        let without_further: Fingerprint =
+            serde_json::from_value(json!({ "file": stored["fingerprint"] })).unwrap();
+        assert!(with_tools.agrees_with(&without_further) && !with_tools.supersedes(&without_further));
         assert!(!with_tools.agrees_with(&plain) && with_tools.supersedes(&plain));
+    }
+
+    #[test]
+    fn files_that_differ_only_in_compatibility_agree() {
+        let of = |max_hops| {
+            let mut config = Config { file: Some("postroad.toml".into()), ..Config::development("A") };
+            config.broker.max_hops = max_hops;
+            Fingerprint::of(&config, BrokerId([1; 16])).unwrap()
+        };
+        let (own, changed) = (of(16), of(17));
+        for spelling in &own.spellings {
+            let mut of_0_7: Fingerprint = serde_json::from_value(json!(own)).unwrap();
+            of_0_7.parts.insert(SETTINGS.to_owned(), spelling.clone());
+            assert!(!own.clone().spelled_like(&of_0_7).supersedes(&of_0_7));
+            assert!(of_0_7.clone().spelled_like(&own).agrees_with(&own));
+            assert!(changed.clone().spelled_like(&of_0_7).supersedes(&of_0_7));
+            assert_eq!(of_0_7.spelled_like(&changed).differences(&changed), [SETTINGS]);
+        }
     }
 
     /// A new setting belongs into `NEWER_SETTINGS`.

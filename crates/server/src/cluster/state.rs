@@ -25,7 +25,7 @@ pub(super) const RECEIVER: HeaderName = HeaderName::from_static("postroad-receiv
 /// The header of the response with the estimated size of the snapshot.
 pub(crate) const SIZE: HeaderName = HeaderName::from_static("postroad-snapshot-size");
 
-/// The member that asks for a snapshot. Releases before 0.6 say none of this.
+/// The member that asks for a snapshot.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Receiver {

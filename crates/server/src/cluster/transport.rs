@@ -8,7 +8,7 @@ use crate::cluster::call::{self, INFO, MEMBER, PROCESS, SECRET};
 use crate::cluster::duplicates::{Process, Processes};
 use crate::cluster::failures::Failures;
 use crate::cluster::fencing::SUPERSEDED;
-use crate::cluster::info::{MemberInfo, Mismatch, check_compatibility};
+use crate::cluster::info::MemberInfo;
 use crate::cluster::lead::FromMember;
 use crate::cluster::moves::Moves;
 use crate::reactor::socket::Wire;
@@ -87,6 +87,8 @@ struct Known {
     processes: Processes,
     /// The latest info of each member that has connected.
     infos: BTreeMap<MemberId, MemberInfo>,
+    /// The version of each member that is refused until it is upgraded.
+    too_old: BTreeMap<MemberId, String>,
     /// Without secrets until the log is applied, so nobody is let in.
     common: Arc<Common>,
     /// The generation of this member's data.
@@ -291,8 +293,10 @@ impl Transport {
             tracing::error!(%error, "failed to write link secrets: the affected links will fail if this member becomes the leader");
         }
         let revokes = common.secrets.revoke_any_of(&self.common().secrets);
+        // A leader of release 0.7 can lower the compatibility, and is then refused.
+        let is_lowered = common.settings.is_older() && !self.common().settings.is_older();
         self.own.known().common = Arc::new(common);
-        if revokes {
+        if revokes || is_lowered {
             self.order(Order::HangUp);
         }
     }
@@ -330,14 +334,20 @@ impl Transport {
         self.own.known().infos.get(&member).cloned()
     }
 
-    /// Checks that every other member knows the compatibility value of a file, if that would raise the cluster's.
-    pub(crate) fn check_compatibility(&self, file: &Config) -> Result<(), Mismatch> {
-        let current = self.common().settings.shared.broker.compatibility;
-        let wanted = file.broker.compatibility.filter(|wanted| Some(*wanted) > current);
-        let mut others = self.addresses().into_iter().filter(|(member, _)| *member != self.me());
-        others.try_for_each(|(member, address)| {
-            check_compatibility(wanted, &address, self.info_of(member).as_ref())
-        })
+    /// A member was refused because it must be upgraded.
+    pub(crate) fn note_too_old(&self, member: MemberId, version: String) {
+        if self.own.known().too_old.insert(member, version.clone()).is_none() {
+            tracing::error!(
+                member,
+                version,
+                "refusing a member of an older release, or at a compatibility below 0.7: upgrade it"
+            );
+        }
+    }
+
+    /// The version of a member whose last call was refused because it must be upgraded.
+    pub(super) fn too_old(&self, member: MemberId) -> Option<String> {
+        self.own.known().too_old.get(&member).cloned()
     }
 
     pub(super) fn moves(&self) -> &Moves {
@@ -385,6 +395,7 @@ impl Transport {
         }
         let (address, process) = (info.address.clone(), info.process);
         self.own.known().infos.insert(from, info);
+        self.own.known().too_old.remove(&from);
         self.order(Order::Came(from, address, process, Box::new(connection)));
     }
 

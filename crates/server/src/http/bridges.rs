@@ -48,7 +48,7 @@ pub(super) async fn put(
     JsonBody(mut body): JsonBody,
 ) -> ApiResult<HttpResponse> {
     drop_name(&name, &mut body)?;
-    let wanted = with_patterns(&app, &name, &BridgeSettings::default(), body)?;
+    let wanted = with_patterns(&name, &BridgeSettings::default(), body)?;
     let change = app.admin.change().await;
     changed(&app, change, ask::put_bridge(name, wanted, discard.on_loss())).await
 }
@@ -63,7 +63,7 @@ pub(super) async fn alter(
     drop_name(&name, &mut body)?;
     let change = app.admin.change().await;
     let wanted: BridgeSettings =
-        with_patterns(&app, &name, &change.read(ask::settings(name.clone())).await?, body)?;
+        with_patterns(&name, &change.read(ask::settings(name.clone())).await?, body)?;
     changed(&app, change, ask::put_bridge(name, wanted, discard.on_loss())).await
 }
 

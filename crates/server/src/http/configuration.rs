@@ -10,7 +10,6 @@ use crate::startup::{drift, sync};
 use axum::{Extension, Json};
 use postroad_api::{Change, ConfigDiff, Difference, Discard, Refused, Reload, Written, ask};
 use postroad_config::Config;
-use postroad_model::compatibility::Behaviour;
 use postroad_model::definition::{Noun, Right};
 use postroad_model::refusal::Code;
 use schemars::JsonSchema;
@@ -117,10 +116,9 @@ const CLASHES: [Code; 3] = [Code::NameTaken, Code::TopicStringInUse, Code::Strea
 /// Plans a reload, and applies it unless it is a dry run or the plan is refused.
 async fn run_plan(app: &App, flags: ReloadFlags, is_dry: bool) -> ApiResult<Reload> {
     let drift::Drift { mut plan, mut removals, fixed, .. } = plan(app, flags).await?;
-    let is_atomic = flags.sync && app.info.compatibility.has(Behaviour::AtomicSync);
     let is_fatal = |it: &Refused| {
         let is_fixed = it.code == Code::BadValue.as_str() && fixed.contains(&it.thing);
-        it.code == Code::NotAuthorized.as_str() || (is_atomic && !is_fixed)
+        it.code == Code::NotAuthorized.as_str() || (flags.sync && !is_fixed)
     };
     if plan.refused.iter().any(is_fatal) {
         for Refused { code, message, .. } in &plan.refused {

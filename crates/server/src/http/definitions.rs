@@ -41,7 +41,7 @@ pub(super) async fn put<S: Plain + Send>(
     JsonBody(mut body): JsonBody,
 ) -> ApiResult<HttpResponse> {
     drop_name(&name, &mut body)?;
-    let definition = with_patterns(&app, &name, &S::default(), body)?.wrap();
+    let definition = with_patterns(&name, &S::default(), body)?.wrap();
     changed(app.admin.change().await, ask::put_definition(name, definition)).await
 }
 
@@ -55,7 +55,7 @@ pub(super) async fn alter<S: Plain + Send>(
     drop_name(&name, &mut body)?;
     let change = app.admin.change().await;
     let held: S = change.read(ask::settings(name.clone())).await?;
-    let definition = with_patterns(&app, &name, &held, body)?.wrap();
+    let definition = with_patterns(&name, &held, body)?.wrap();
     changed(change, ask::put_definition(name, definition)).await
 }
 

@@ -7,9 +7,9 @@ use crate::audit::Audit;
 use crate::cluster::fencing::{self, SUPERSEDED};
 use crate::cluster::takeover::{Step, TAKEOVER, is_frozen};
 use crate::cluster::{
-    ANCHORS, Amendment, CHARTS, Change, DRAIN, FromMember, INFO, Lacking, MEMBER, MESSAGES, MemberGate,
-    MemberInfo, MemberView, PACKETS, PROCESS, RELAY, Receiver, SECRET, SIZE, SPEAKS, STATE, TWIN,
-    check_compatibility, send_state,
+    ANCHORS, Amendment, CHARTS, Change, DRAIN, FIXED_COMPATIBILITY, FromMember, INFO, Lacking, MEMBER,
+    MESSAGES, MemberGate, MemberInfo, MemberView, Mismatch, PACKETS, PROCESS, RELAY, Receiver, SECRET, SIZE,
+    SPEAKS, STATE, TWIN, send_state,
 };
 use crate::reactor::protocols::{AMQP, PROTOCOLS};
 use crate::reactor::websocket::Upgraded;
@@ -26,6 +26,7 @@ use postroad_config::member_url;
 use postroad_durable::member::StateCopy;
 use postroad_journal::Reader;
 use postroad_model::refusal::Code;
+use postroad_model::release::COMPATIBILITY;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tokio::sync::{mpsc, oneshot};
@@ -48,6 +49,11 @@ impl MemberGate {
         question: impl FnOnce(oneshot::Sender<T>) -> FromMember,
     ) -> ApiResult<T> {
         self.answer(question).await.ok_or_else(busy)
+    }
+
+    /// Checks that another machine can be a member of this cluster.
+    fn check(&self, other: &MemberInfo) -> Result<(), Mismatch> {
+        self.transport().info().check(other, self.transport().common().settings.compatibility())
     }
 
     /// The member that a request comes from.
@@ -108,9 +114,6 @@ pub(super) async fn join(app: App, _: NoParams, Json(joining): Json<Joining>) ->
             return Err(conflict(&format!("'{url}' is not a valid member address: use http(s)://HOST:PORT")));
         }
     }
-    let knows = |compatibility| {
-        check_compatibility(compatibility, &info.address, Some(&info)).map_err(|mismatch| conflict(&mismatch))
-    };
     let Some(gate) = &app.info.gate else {
         let Some(Founder { info: mut own, found }) = app.info.founder.clone() else {
             return Err(ApiError::unavailable("this broker can't become a member of a cluster"));
@@ -118,19 +121,16 @@ pub(super) async fn join(app: App, _: NoParams, Json(joining): Json<Joining>) ->
         if own.address.is_empty() {
             own.address = found_at;
         }
-        own.check(&info).map_err(|mismatch| conflict(&mismatch))?;
+        own.check(&info, Some(COMPATIBILITY)).map_err(|mismatch| conflict(&mismatch))?;
         let level = app.admin.ask(postroad_api::ask::status()).await?.record_level;
         TooOld::check(info.level, level).map_err(|old| conflict(&old))?;
-        knows(Some(app.info.compatibility))?;
         // A broker that stops founds nothing.
         let _ = found.send(own.address);
         return Err(ApiError::unavailable(
             "the broker is restarting as the first member of a cluster: try again",
         ));
     };
-    gate.transport().info().check(&info).map_err(|mismatch| conflict(&mismatch))?;
-    // The value in effect may come from the data directory, and the shared one may wait for a restart.
-    knows(gate.transport().common().settings.compatibility().max(Some(app.info.compatibility)))?;
+    gate.check(&info).map_err(|mismatch| conflict(&mismatch))?;
     let member =
         gate.ask(|answer| FromMember::Change(Change::Admit(info.address, info.level), answer)).await?;
     let member = member.map_err(|refusal| match refusal {
@@ -196,12 +196,9 @@ fn conflict(why: &dyn std::fmt::Display) -> ApiError {
 
 /// The answer to a request without the cluster's secret.
 fn stranger() -> Response {
-    ApiError::coded(
-        Code::NotAuthorized,
-        "cluster",
-        "the broker at this address is a member of another cluster",
-    )
-    .into_response()
+    let text = "the broker at this address is a member of another cluster";
+    ([(FIXED_COMPATIBILITY, COMPATIBILITY)], ApiError::coded(Code::NotAuthorized, "cluster", text))
+        .into_response()
 }
 
 /// What members ask each other. `sockets` leads to who serves clients, at a member that leads.
@@ -278,7 +275,10 @@ async fn packets(State(gate): State<MemberGate>, request: Request) -> Response {
         return conflict(&"the member did not report its version: install the same version on all members")
             .into_response();
     };
-    if let Err(mismatch) = gate.transport().info().check(&info) {
+    if let Err(mismatch) = gate.check(&info) {
+        if mismatch.is_too_old() {
+            transport.note_too_old(from, info.version);
+        }
         return conflict(&mismatch).into_response();
     }
     if info.generation > transport.generation() && !is_frozen(&gate).await {

@@ -14,7 +14,6 @@ use postroad_api::{
     BudgetView, InterestedView, JoinState, JoinView, LineView, MachineView, MemberHealth, MemberView,
     ObjectView, RightOn, SiteView, StatusView, StoreCount, StoreKind,
 };
-use postroad_model::compatibility::{Behaviour, Compatibility};
 use postroad_model::definition::Right;
 use std::collections::BTreeSet;
 use std::fmt::{Display, Write};
@@ -376,7 +375,7 @@ impl Page {
         });
         page.table(JOINS, joins, |j| vec![("join", &j.name)]);
         page.join_states(joins);
-        page.traffic(&table, &choice.prefix, visible, info.compatibility);
+        page.traffic(&table, &choice.prefix, visible);
         page.connections(&info.statistics.connections);
         page.table(INTEREST, interest, |(channel, to)| vec![("channel", channel), ("neighbour", &to.broker)]);
         page.family(
@@ -480,7 +479,7 @@ impl Page {
         }
     }
 
-    fn traffic(&mut self, table: &Table, prefix: &str, visible: &Visible, compatibility: Compatibility) {
+    fn traffic(&mut self, table: &Table, prefix: &str, visible: &Visible) {
         self.gauge(
             "backlog",
             "Messages waiting in queues and subscriptions",
@@ -489,9 +488,7 @@ impl Page {
         let topics =
             table.pubsub.topics.iter().filter(|(name, _)| name.starts_with(prefix) && visible.channel(name));
         let mut topics: Vec<_> = topics.collect();
-        if !compatibility.has(Behaviour::BusyTopicSeries) {
-            topics.sort_by_key(|(_, line)| std::cmp::Reverse(line.published.total));
-        } else if topics.len() > MOST_TOPICS {
+        if topics.len() > MOST_TOPICS {
             // With a topic for each request, every scrape would create new series.
             topics.retain(|(_, line)| line.published.total > 1);
             topics.sort_by(|(_, a), (_, b)| {

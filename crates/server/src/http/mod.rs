@@ -96,7 +96,6 @@ use axum::middleware::{from_fn_with_state, map_response_with_state};
 use axum::routing::{get, post};
 use errors::ApiError;
 use postroad_config::SecurityMode;
-use postroad_model::compatibility::Compatibility;
 use postroad_model::settings::Defaults;
 use std::sync::Arc;
 use std::time::Instant;
@@ -124,8 +123,6 @@ pub struct ServerInfo {
     /// Without logins: whether requests may name any host, not only an IP address or `localhost`. For listeners that
     /// others reach by names which the broker can't know.
     pub any_host: bool,
-    /// The value of `[broker] compatibility` in effect.
-    pub(crate) compatibility: Compatibility,
     /// The table of statistics.
     pub(crate) statistics: Statistics,
     /// The audit log.
@@ -163,7 +160,6 @@ impl ServerInfo {
             logins,
             defaults: Arc::default(),
             any_host: false,
-            compatibility: Compatibility::default(),
             audit: crate::audit::Audit::default(),
             statistics: Statistics::default(),
             machine: crate::stats::Machine::default(),

@@ -158,7 +158,6 @@ async fn define(
     body: &Map<String, Value>,
 ) -> ApiResult<HttpResponse> {
     let settings = replaced(app, &channel, &name, body).await?;
-    super::policies::warn_of_ignored_limits(app, body);
     let view = app.admin.ask(ask::create_object(channel, name, settings)).await?;
     Ok(shapes::defined(view.created, shapes::object(&view)))
 }
@@ -220,7 +219,6 @@ pub(super) async fn alter(
     drop_name(&name, &mut body)?;
     let change = app.admin.change().await;
     let held = change.read(ask::show_object(channel.clone(), None, name.clone())).await?;
-    super::policies::warn_of_ignored_limits(&app, &body);
     let settings = ObjectChange::Settings(Box::new(patched(&name, &held.settings, held.inheritance, &body)?));
     Ok(Json(shapes::object(&change.ask(ask::change_object(channel, None, name, settings)).await?)))
 }

@@ -8,7 +8,6 @@ use axum::Router;
 use axum::body::{Body, to_bytes};
 use axum::extract::Request;
 use axum::http::header;
-use postroad_model::compatibility::Behaviour;
 use postroad_model::refusal::{Code, Refusal};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -37,7 +36,7 @@ struct NodeRequest {
     body: Option<Value>,
 }
 
-/// Whether the node serves a route: the definitions of destinations, and the state of links. It serves no messages and no users.
+/// Whether the node serves a route: the definitions of destinations, links, clients and the network. It serves no messages and no users.
 fn is_served(method: &str, path: &str) -> bool {
     let segments: Vec<&str> = path.split('?').next().unwrap_or_default().split('/').collect();
     match segments[..] {
@@ -49,14 +48,7 @@ fn is_served(method: &str, path: &str) -> bool {
         | ["topic-strings", _, "subscriptions" | "retained"] => true,
         // Further parameters would query other brokers.
         ["explain"] => method == "GET" && !path.contains('&'),
-        _ => false,
-    }
-}
-
-/// Whether a route is one of those for the runbook of an IBM MQ cluster.
-fn is_operation(method: &str, path: &str) -> bool {
-    let segments: Vec<&str> = path.split('?').next().unwrap_or_default().split('/').collect();
-    match segments[..] {
+        // The runbook of an IBM MQ cluster needs these.
         ["clients"] | ["network", "instances" | "topology"] => method == "GET",
         ["links", _, "start" | "stop"] | ["network", "suspend" | "resume"] => method == "POST",
         _ => false,
@@ -76,21 +68,11 @@ impl ManagementNode {
         text: &str,
     ) -> Result<String, Refusal> {
         let refusal = |code, text: String| Refusal::new(code, "request", text);
-        // An upgrade must not open a way around a private HTTP listener.
-        if !self.info.compatibility.has(Behaviour::AmqpManagement) {
-            let text = "management over AMQP requires `compatibility = \"0.4\"` in [broker]";
-            return Err(refusal(Code::NotAuthorized, text.to_owned()));
-        }
         let invalid =
             |why: String| refusal(Code::BadValue, format!("the management request is invalid: {why}"));
         let NodeRequest { method, path, body } =
             serde_json::from_str(text).map_err(|error| invalid(error.to_string()))?;
-        let is_operation = is_operation(&method, &path);
-        if is_operation && !self.info.compatibility.has(Behaviour::AmqpOperations) {
-            let text = "this endpoint is available over AMQP only with `compatibility = \"0.7\"` in [broker]: use HTTP";
-            return Err(refusal(Code::NotSupported, text.to_owned()));
-        }
-        if !is_operation && !is_served(&method, &path) {
+        if !is_served(&method, &path) {
             return Err(refusal(
                 Code::NotSupported,
                 "this endpoint is not available over AMQP: use HTTP".to_owned(),

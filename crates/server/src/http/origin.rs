@@ -30,10 +30,10 @@ pub(crate) struct Origin {
     /// The dialect of its listener.
     #[serde(default)]
     pub(crate) dialect: Dialect,
-    /// The member that relays it to the leader. Release 0.4 names none.
+    /// The member that relays it to the leader.
     #[serde(default)]
     pub(crate) member: Option<u64>,
-    /// That member aborts the connection unless the client ends it. Releases before 0.6 make no such difference.
+    /// That member aborts the connection unless the client ends it.
     #[serde(default)]
     pub(crate) aborts: bool,
 }

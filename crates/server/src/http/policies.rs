@@ -35,7 +35,7 @@ pub(super) async fn put(
     JsonBody(mut body): JsonBody,
 ) -> ApiResult<HttpResponse> {
     drop_name(&name, &mut body)?;
-    let policy = with_patterns(&app, &name, &PolicySettings::default(), body)?;
+    let policy = with_patterns(&name, &PolicySettings::default(), body)?;
     change(&app, app.admin.change().await, name, Some(policy), params).await
 }
 
@@ -49,7 +49,7 @@ pub(super) async fn alter(
     drop_name(&name, &mut body)?;
     let turn = app.admin.change().await;
     let held: PolicySettings = turn.read(ask::settings(name.clone())).await?;
-    let policy = with_patterns(&app, &name, &held, body)?;
+    let policy = with_patterns(&name, &held, body)?;
     change(&app, turn, name, Some(policy), params).await
 }
 
@@ -70,9 +70,6 @@ async fn change(
     policy: Option<PolicySettings>,
     ChangeParams { dry_run, discard }: ChangeParams,
 ) -> ApiResult<HttpResponse> {
-    if let Some(policy) = policy.as_ref().filter(|it| it.topic.is_some()) {
-        warn_of_ignored_limits(app, &policy.values);
-    }
     let found = drift::discards(&app.admin, Proposal::Policy(name.clone(), policy.clone())).await?;
     if dry_run {
         return Ok(Json(json!({ "name": name, "discards": visible(app, found) })).into_response());
@@ -88,17 +85,6 @@ async fn change(
     };
     until_policies_applied(&app.admin).await?;
     Ok(response)
-}
-
-/// Warns if these settings limit a subscription while a member runs 0.5. Its record level does not tell it from 0.6.
-pub(super) fn warn_of_ignored_limits(app: &App, settings: &Members) {
-    let is_set = |key: &&str| settings.get(*key).is_some_and(|value| !value.is_null() && *value != 0);
-    let is_old = |version: &str| version.starts_with("0.4.") || version.starts_with("0.5.");
-    if ["capacity", "max_bytes", "offline_timeout"].iter().any(is_set)
-        && app.info.statistics.table().members.iter().any(|it| it.version.as_deref().is_some_and(is_old))
-    {
-        warnings::warn("members before 0.6 ignore subscription limits while they lead: upgrade all members");
-    }
 }
 
 /// The counts, without the names that the caller may not see.

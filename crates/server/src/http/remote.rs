@@ -1,9 +1,8 @@
 //! `/api/v1/at/BROKER/…`: the same questions, asked of another broker of the network. The request crosses the links with its
 //! user's permissions, and the broker that is meant hands it to its own routes (AU-27).
 
+use super::App;
 use super::errors::{ApiError, ApiResult};
-use super::rights::Subject;
-use super::{App, routes};
 use crate::handoff::admin::AdminHandle;
 use axum::body::{Body, Bytes, to_bytes};
 use axum::extract::Request as HttpRequest;
@@ -13,7 +12,6 @@ use axum::{Json, Router};
 use postroad_access::Grants;
 use postroad_api::{Origin, ask};
 use postroad_engine::RemoteRequest;
-use postroad_model::definition::Right;
 use postroad_model::login::user_name;
 use postroad_model::percent::percent_decoded;
 use postroad_model::refusal::{Code, Refusal};
@@ -29,8 +27,6 @@ use tower::Service;
 pub(super) const MAX_ANSWER: usize = 256 * 1024;
 /// How long the own routes may take for an answer. The asker has given up by then.
 const WITHIN: Duration = Duration::from_secs(5);
-/// The start of the reply to a request whose members a broker does not know. It identifies releases before 0.5, so it must not be reworded.
-const UNREADABLE: &str = "the request can't be read";
 /// Where all routes are.
 pub(super) const ROOT: &str = "/api/v1";
 
@@ -51,11 +47,7 @@ struct Carried {
     /// Below [`ROOT`], with the query.
     path: String,
     body: String,
-    /// `USER@BROKER`, for brokers before 0.5. They check no permissions, and refuse a request that lacks this member.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    user: Option<String>,
-    /// Brokers before 0.5 neither send nor read it.
-    principal: Option<Principal>,
+    principal: Principal,
 }
 
 /// The user of a request.
@@ -121,40 +113,9 @@ async fn asked(
         Some(principal) => admin.ask(ask::grants(principal.to_owned())).await?.map(Arc::unwrap_or_clone),
         None => None,
     };
-    let needs_check = match &grants {
-        Some(grants) => !is_unrestricted(admin, grants, &method, &path).await?,
-        None => false,
-    };
-    let user = (!needs_check).then(|| name.clone());
-    let text = json!(Carried { method, path, body, user, principal: Some(Principal { name, grants }) });
-    let answer = admin.ask(ask::ask_broker(broker.clone(), text.to_string())).await?;
-    let answer: Answer = serde_json::from_str(&answer).map_err(|_| ApiError::internal())?;
-    if needs_check && answer.body["message"].as_str().is_some_and(|it| it.starts_with(UNREADABLE)) {
-        let text = format!(
-            "broker {broker} runs a release before 0.5 and can't check your permissions: upgrade it, log in to it directly, or use an \
-             account with broker-wide permissions and no 'deny' entries"
-        );
-        return Err(Refusal::new(Code::NotAuthorized, broker, text).into());
-    }
-    Ok(answer)
-}
-
-/// Whether a request is allowed without a check at its target. An unknown route counts as a change.
-async fn is_unrestricted(admin: &AdminHandle, grants: &Grants, method: &str, path: &str) -> ApiResult<bool> {
-    let route = path[1..].split('?').next().unwrap_or_default();
-    let rights = routes::rights_for(method, route);
-    let rights = if rights.is_empty() { vec![Right::Manage] } else { rights };
-    if !rights.iter().all(|right| grants.is_unrestricted(*right)) {
-        return Ok(false);
-    }
-    // Browsing a virtual topic's queue also needs `receive` on the topic (VT-5), which only the engine can tell.
-    let subject = match route.split('/').next() {
-        Some("queues") if rights.contains(&Right::Browse) => Subject::Queue,
-        Some("stores") if rights.contains(&Right::Browse) => Subject::Store,
-        _ => return Ok(true),
-    };
-    let principal = admin.principal().unwrap_or_default().to_owned();
-    Ok(admin.ask(ask::explain_right(principal, Right::Browse, subject.in_path(route))).await?.allowed)
+    let text = json!(Carried { method, path, body, principal: Principal { name, grants } });
+    let answer = admin.ask(ask::ask_broker(broker, text.to_string())).await?;
+    serde_json::from_str(&answer).map_err(|_| ApiError::internal())
 }
 
 /// Answers what operators of other brokers ask of this one, until the broker stops. Runs within a `LocalSet`.
@@ -184,27 +145,21 @@ pub(crate) async fn answer_remote(
 }
 
 async fn answer(mut routes: Router, request: &RemoteRequest) -> Answer {
-    let unreadable = || {
-        refused(
-            StatusCode::BAD_REQUEST,
-            "BAD_VALUE",
-            &format!("{UNREADABLE}: check that both brokers run the same version"),
-        )
+    let Ok(Carried { method, path, body, principal }) = serde_json::from_str(&request.text) else {
+        let text = "the request can't be read: check that both brokers run the same version";
+        return refused(StatusCode::BAD_REQUEST, "BAD_VALUE", text);
     };
-    let Ok(Carried { method, path, body, user, principal }) = serde_json::from_str(&request.text) else {
-        return unreadable();
-    };
-    let (user, origin) = match (principal, user) {
-        (Some(Principal { name, grants }), _) => (name, grants.map(|grants| Origin::Peer(Arc::new(grants)))),
-        (None, Some(user)) => (user, Some(Origin::OlderPeer)),
-        (None, None) => return unreadable(),
-    };
+    let origin = principal.grants.map(|grants| Origin::Peer(Arc::new(grants)));
     let carried =
         HttpRequest::builder().method(method.as_str()).uri(format!("{ROOT}{path}")).body(Body::from(body));
     let Ok(mut carried) = carried else {
         return refused(StatusCode::BAD_REQUEST, "BAD_VALUE", "the request's path or method is invalid");
     };
-    carried.extensions_mut().insert(FromAfar { user, may_manage: request.may_manage, origin });
+    carried.extensions_mut().insert(FromAfar {
+        user: principal.name,
+        may_manage: request.may_manage,
+        origin,
+    });
     let Ok(response) = super::paging::OVER_LINK.scope((), routes.call(carried)).await;
     let status = response.status().as_u16();
     let body: Result<Bytes, _> = to_bytes(response.into_body(), MAX_ANSWER).await;

@@ -9,7 +9,6 @@ use postroad_adapter::{Body, Destination, Draft};
 use postroad_amqp_codec::message::MessageId;
 use postroad_api::ask;
 use postroad_model::address::{Address, Kind};
-use postroad_model::compatibility::{Behaviour, Compatibility};
 use postroad_model::fields::Members;
 use postroad_model::ineffective::{self, Advice};
 use postroad_model::message::Incoming;
@@ -70,7 +69,7 @@ pub(super) async fn send(
         return Err(ApiError::bad_value("message", "to", "a message requires an address: set 'to'"));
     }
     let address = sent.to.clone();
-    let message = draft(sent, properties, app.info.compatibility)?.encode();
+    let message = draft(sent, properties)?.encode();
     let read = Incoming::parse_owned(&message)?;
     let unheeded: Vec<_> = ineffective::of_message(&read.message, read.priority).collect();
     let user = app.admin.principal().map(str::to_owned);
@@ -92,7 +91,7 @@ fn warn_of((header, advice): Advice) -> String {
     format!("the property '{header}' has no effect: {advice}")
 }
 
-fn draft(sent: Sent, properties: Members, compatibility: Compatibility) -> ApiResult<Draft> {
+fn draft(sent: Sent, properties: Members) -> ApiResult<Draft> {
     if sent.content_type.as_ref().is_some_and(|kind| !kind.is_ascii()) {
         return Err(ApiError::bad_value(
             "message",
@@ -122,8 +121,6 @@ fn draft(sent: Sent, properties: Members, compatibility: Compatibility) -> ApiRe
             return Err(ApiError::bad_value("message", "properties", text));
         }
     }
-    if compatibility.has(Behaviour::VendorProperties) {
-        draft.read_group_properties();
-    }
+    draft.read_group_properties();
     Ok(draft)
 }

@@ -1,7 +1,7 @@
 //! Settings from JSON, as the model reads them, so that a refusal can say which one is wrong.
 
 use super::errors::{ApiError, ApiResult};
-use super::{App, warnings};
+use super::warnings;
 use postroad_model::fields::{self, Described, Fault, Members, Settings};
 use postroad_model::pattern;
 use serde_json::{Value, json};
@@ -32,8 +32,8 @@ pub(super) fn settings<S: Settings>(name: &str, base: &S, body: &Members) -> Api
 ///
 /// # Errors
 /// As [`merge`], and `BAD_VALUE` for a pattern that has none.
-pub(super) fn with_patterns<S: Settings>(app: &App, name: &str, base: &S, mut body: Members) -> ApiResult<S> {
-    match pattern::convert(S::NOUN, &mut body, app.info.compatibility).first() {
+pub(super) fn with_patterns<S: Settings>(name: &str, base: &S, mut body: Members) -> ApiResult<S> {
+    match pattern::convert(S::NOUN, &mut body).first() {
         Some(fault) => Err(refusal(&S::NOUN.named(name), name, fault)),
         None => settings(name, base, &body),
     }

@@ -32,12 +32,7 @@ pub(super) async fn readyz(app: App) -> ApiResult<Json<Value>> {
 
 /// Shows the identity and state of the broker.
 pub(super) async fn status(app: App, _: NoParams) -> ApiResult<Json<Value>> {
-    let mut view = app.admin.ask(ask::status()).await?;
-    if let Some(release) =
-        app.info.gate.as_ref().and_then(|gate| gate.transport().common().settings.oldest_release())
-    {
-        view.oldest_release = release.to_string();
-    }
+    let view = app.admin.ask(ask::status()).await?;
     let mut status = serde_json::to_value(&view).unwrap_or_default();
     if let Value::Object(members) = &mut status {
         members.insert("version".to_owned(), app.info.version.as_str().into());

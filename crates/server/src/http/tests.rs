@@ -12,7 +12,6 @@ use postroad_engine::{
 };
 use postroad_model::address::Address;
 use postroad_model::annotations::Delay;
-use postroad_model::compatibility::Compatibility;
 use postroad_model::message::Incoming;
 use postroad_model::settings::{BrokerSettings, Defaults};
 use serde_json::{Value, json};
@@ -39,7 +38,7 @@ struct Backend {
 
 impl Backend {
     fn new() -> Self {
-        Self::with(BrokerSettings::newest())
+        Self::with(BrokerSettings::default())
     }
 
     fn with(settings: BrokerSettings) -> Self {
@@ -119,7 +118,7 @@ fn encoded(text: &str) -> Vec<u8> {
 }
 
 fn server_info() -> ServerInfo {
-    ServerInfo { compatibility: Compatibility::NEWEST, ..ServerInfo::new("A".into()) }
+    ServerInfo::new("A".into())
 }
 
 struct Api {

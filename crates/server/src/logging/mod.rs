@@ -23,6 +23,14 @@ type Refilter = Box<dyn Fn(EnvFilter) -> Result<(), reload::Error> + Send + Sync
 /// Replaces the filter of the log. Not set if `POSTROAD_LOG` decides, or if the application has a log of its own.
 static REFILTER: OnceLock<Refilter> = OnceLock::new();
 
+/// Warns that a `compatibility` value below 0.7 is ignored. A process does so once, however many places set such a value, and however
+/// often it reads its file.
+pub fn warn_of_older_compatibility(setting: &str) {
+    static WARNING: std::sync::Once = std::sync::Once::new();
+    let advice = postroad_config::OLDER_COMPATIBILITY_ADVICE;
+    WARNING.call_once(|| tracing::warn!(setting, advice, "ignoring a compatibility value below 0.7"));
+}
+
 /// Changes the level of the running log.
 pub(crate) fn set_level(level: LogLevel) {
     if let Some(Err(error)) = REFILTER.get().map(|refilter| refilter(EnvFilter::new(level.as_str()))) {

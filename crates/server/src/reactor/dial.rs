@@ -227,7 +227,7 @@ async fn through(proxy: &ProxySettings, authority: &str) -> std::io::Result<TcpS
     Ok(stream)
 }
 
-/// The credentials to try in turn. A peer of release 0.4 takes the line end of a variable as part of the password.
+/// The credentials to try in turn. Another product may take the line end of a variable as part of the password.
 pub(super) async fn logins(auth: Option<&LinkAuth>) -> Result<Vec<InitiateSasl>, String> {
     let mut logins = vec![login(auth).await?];
     if let Some(LinkAuth { user, password_env: Some(variable), .. }) = auth

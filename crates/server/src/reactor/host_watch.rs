@@ -6,9 +6,7 @@
 //! AMQP connections are exempt. They always have heartbeats, and a link's own `dead` must decide, also at a follower, which can't
 //! tell a link from a client.
 
-use postroad_config::Config;
 use postroad_dial::Endpoints;
-use postroad_model::compatibility::{Behaviour, Compatibility};
 use std::io;
 use std::pin::Pin;
 use std::sync::Once;
@@ -19,11 +17,6 @@ use tokio::time::{Instant, Sleep};
 
 /// The shortest time between two checks of a connection, in milliseconds.
 const SHORTEST_MS: u64 = 250;
-
-/// How long a client's host may be unreachable. `None` if only the kernel's own limits apply.
-pub(crate) fn host_timeout(config: &Config, compatibility: Compatibility) -> Option<Duration> {
-    compatibility.has(Behaviour::TcpKeepalive).then(|| Duration::from_millis(config.limits.idle_timeout))
-}
 
 /// When to check the host of one connection. Times are monotonic milliseconds.
 #[derive(Clone, Copy, Debug)]
@@ -46,13 +39,12 @@ impl HostWatch {
     /// Never checks.
     pub(crate) const OFF: Self = Self { timeout_ms: 0, state: State::Off };
 
-    /// For a new connection, with the result of [`host_timeout`].
-    pub(crate) fn new(timeout: Option<Duration>) -> Self {
-        match timeout {
-            Some(timeout) if cfg!(target_os = "linux") && !timeout.is_zero() => {
-                Self { timeout_ms: milliseconds(timeout), state: State::New }
-            }
-            _ => Self::OFF,
+    /// For a new connection, whose host may be unreachable for so long.
+    pub(crate) fn new(timeout: Duration) -> Self {
+        if cfg!(target_os = "linux") && !timeout.is_zero() {
+            Self { timeout_ms: milliseconds(timeout), state: State::New }
+        } else {
+            Self::OFF
         }
     }
 
@@ -192,9 +184,9 @@ mod tests {
 
     #[test]
     fn a_write_schedules_one_check_unless_the_protocol_is_amqp() {
-        let minute = Some(Duration::from_secs(60));
+        let minute = Duration::from_secs(60);
         for (timeout, input, due) in
-            [(minute, "CONNECT", Some(31_000)), (minute, "AMQP", None), (None, "CONNECT", None)]
+            [(minute, "CONNECT", Some(31_000)), (minute, "AMQP", None), (Duration::ZERO, "CONNECT", None)]
         {
             let mut watch = HostWatch::new(timeout);
             watch.note_input(b"");

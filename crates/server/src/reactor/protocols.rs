@@ -185,7 +185,6 @@ fn openwire_config(config: &Config) -> openwire::AdapterConfig {
         dead_letter_queue: dead_letter_queue(config).to_owned(),
         shares_dead_letters: config.broker.dead_letter_routing
             == postroad_model::settings::DeadLetterRouting::Demand,
-        compatibility: config.broker.compatibility.unwrap_or_default(),
         serves_tools: config.tools.activemq_tools,
         anonymous,
         open_timeout_ms,
@@ -216,14 +215,13 @@ fn mqtt_config(config: &Config) -> mqtt::AdapterConfig {
         show_sender: config.limits.show_sender,
         unfinished: unfinished_budget(config),
         seed,
-        compatibility: config.broker.compatibility.unwrap_or_default(),
         max_session_expiry: u32::try_from(config.limits.max_session_expiry.div_ceil(1_000))
             .unwrap_or(u32::MAX),
     }
 }
 
 fn stomp_config(config: &Config) -> stomp::AdapterConfig {
-    let mqtt::AdapterConfig { anonymous, open_timeout_ms, seed, compatibility, .. } = mqtt_config(config);
+    let mqtt::AdapterConfig { anonymous, open_timeout_ms, seed, .. } = mqtt_config(config);
     let (max_frame, unfinished) = (openwire_config(config).max_message, unfinished_budget(config));
     let wall_clock = || crate::clock::wall().cast_signed();
     stomp::AdapterConfig {
@@ -233,7 +231,6 @@ fn stomp_config(config: &Config) -> stomp::AdapterConfig {
         unfinished,
         seed,
         wall_clock,
-        compatibility,
         serves_tools: config.tools.activemq_tools,
     }
 }
@@ -241,7 +238,6 @@ fn stomp_config(config: &Config) -> stomp::AdapterConfig {
 /// The names of a client with ActiveMQ's dialect.
 pub(crate) fn activemq_names(config: &Config) -> Names {
     Names::new(Dialect::ActiveMq, &dead_letter_queue(config).into())
-        .at(config.broker.compatibility.unwrap_or_default())
 }
 
 /// The queue that ActiveMQ's name for the dead-letter queue means.
@@ -274,7 +270,6 @@ fn adapter_config(config: &Config) -> AdapterConfig {
         partials: Arc::new(Partials::new(unfinished)),
         dead_letters: dead_letter_view(config),
         anyone_may_link: open,
-        compatibility: config.broker.compatibility.unwrap_or_default(),
         instance: INSTANCE.clone(),
         dead_letter_queue: config.broker.dead_letter_queue.clone(),
         ..AdapterConfig::default()

@@ -18,7 +18,7 @@ use crate::http::{Backups, ConsoleLogins, Forks, Founder, Limits, Origin, Places
 use crate::observe::Observer;
 use crate::reactor::Reactor;
 use crate::reactor::entrance::Entrance;
-use crate::reactor::host_watch::{HostWatch, host_timeout};
+use crate::reactor::host_watch::HostWatch;
 use crate::reactor::threads::{Further, Threads};
 use crate::reactor::tls::Certificates;
 use crate::reactor::websocket::Upgraded;
@@ -32,7 +32,6 @@ use postroad_config::{Config, Listener, Protocol, StorageSettings};
 use postroad_durable::{Dial, DurableEngine, Reading, Setup};
 use postroad_engine::RemoteRequest;
 use postroad_journal::{Event, Options, Recovered};
-use postroad_model::compatibility::Compatibility;
 use postroad_model::id::BrokerId;
 use std::future::Future;
 use std::net::{SocketAddr, ToSocketAddrs};
@@ -137,8 +136,6 @@ pub(crate) fn setup(config: &Config, clock: Clock) -> Setup {
 #[derive(Debug)]
 pub struct Broker {
     id: BrokerId,
-    /// The value in effect.
-    compatibility: Compatibility,
     addresses: Vec<(Protocol, SocketAddr)>,
     recovered: Recovered,
     admin: AdminHandle,
@@ -197,26 +194,25 @@ impl Broker {
         let made = prepare(&mut engine, config, clock.now())?;
         let certificates = certificates.map_or_else(|| Certificates::watched(config), Ok)?;
         let bound = bound.map_or_else(|| bind_all(config), Ok)?;
-        let (id, compatibility) = (engine.engine().broker_id(), engine.engine().compatibility());
-        let host_watch = watch_hosts(&bound, config, compatibility)?;
+        let id = engine.engine().broker_id();
+        let host_watch = watch_hosts(&bound, config)?;
         let (to_engine, inbox) = EngineHandle::new();
         let (admin, admin_inbox) = mpsc::channel(ADMIN_CALLS);
         let (admin, reloads) = AdminHandle::new(admin).with_reloads();
-        let in_effect = super::compatibility::in_effect(config, compatibility);
-        admin.read_file(&in_effect, &applied);
-        let (audit, security, audit_writer) = Audit::new(config, compatibility);
+        admin.read_file(config, &applied);
+        let (audit, security, audit_writer) = Audit::new(config);
         let logins = logins.with_engine(admin.clone(), config.proxy.clone()).recorded_in(security);
         logins.know(made);
         certificates.guard(logins.clone());
         let (stop, stopped) = watch::channel(false);
-        let info = ServerInfo { compatibility, audit: audit.clone(), ..server_info(config, logins.clone()) };
-        let tools = Tools::of(&in_effect, &admin, &info);
+        let info = ServerInfo { audit: audit.clone(), ..server_info(config, logins.clone()) };
+        let tools = Tools::of(config, &admin, &info);
         let shared = (logins.clone(), audit.clone(), info.statistics.connections.clone(), to_engine.clone());
         let managers = (tools.clone(), crate::http::ManagementNode::new(admin.clone(), info.clone()));
         let (threads, pacer) = Threads::new(&config.limits, shared, managers, clock, stopped);
         let transport = gate.as_ref().map(|gate| gate.transport().clone());
         let fence = Fence::new(config, transport.clone(), (engine.engine(), to_engine.clone()))?;
-        let reactor = Reactor::new(&in_effect, certificates.clone(), transport, threads, host_watch);
+        let reactor = Reactor::new(config, certificates.clone(), transport, threads, host_watch);
         let addresses: Vec<_> = bound.iter().map(|b| (b.protocol, b.address)).collect();
         let info = ServerInfo {
             gate: gate.clone(),
@@ -241,10 +237,9 @@ impl Broker {
         let operators = (operators, audit_writer);
         let threads =
             spawn_threads(config, engine_thread, bound, engine_task, (reactor, dials), operators, report)?;
-        tracing::info!(broker = %config.broker.name, %compatibility, frames = recovered.frames, took_ms = clock.mono(), "started");
+        tracing::info!(broker = %config.broker.name,  frames = recovered.frames, took_ms = clock.mono(), "started");
         Ok(Self {
             id,
-            compatibility,
             addresses,
             recovered,
             admin,
@@ -291,13 +286,12 @@ impl Broker {
 
     /// The same with the flags of `config reload`.
     pub(crate) async fn redefine_with(&self, file: &Config, flags: ReloadFlags) -> Result<Reload, String> {
-        let config = &self.with_compatibility(file);
-        let certificates = Certificates::read(config).map_err(|error| error.to_string())?;
+        let certificates = Certificates::read(file).map_err(|error| error.to_string())?;
         let mut identities = self.identities.lock().await;
         let (config, users) = match &self.gate {
             None => {
-                let users = Users::read(config).map_err(|error| error.to_string())?;
-                self.identify_users(&mut identities, config, None).await?;
+                let users = Users::read(file).map_err(|error| error.to_string())?;
+                self.identify_users(&mut identities, file, None).await?;
                 (file.clone(), users)
             }
             Some(gate) => {
@@ -305,16 +299,15 @@ impl Broker {
                     .transport()
                     .common()
                     .settings
-                    .proposed_by(config)
+                    .proposed_by(file)
                     .map_err(|error| error.to_string())?;
-                gate.transport().check_compatibility(config).map_err(|error| error.to_string())?;
                 // The users that this file removes may have no verifier yet, if an earlier release added them.
                 let mut hashed = gate.transport().common().settings.users.clone();
                 hashed.extend(settings.users.clone());
-                self.identify_users(&mut identities, config, Some(&hashed)).await?;
+                self.identify_users(&mut identities, file, Some(&hashed)).await?;
                 let amended = gate.amend(Amendment::Settings(Box::new(settings.clone()))).await;
                 amended.ok_or("the members have not confirmed the new settings: reload again")?;
-                (Config { broker: settings.broker_of(config), ..settings.at(config) }, settings.logins())
+                (Config { broker: settings.broker_of(file), ..settings.at(file) }, settings.logins())
             }
         };
         let mut applied = config.clone();
@@ -351,13 +344,6 @@ impl Broker {
         self.admin.ask(request).await.map_err(|error| error.to_string())
     }
 
-    /// A file with the compatibility in effect, if it names none. Leaders before 0.5 know only the value in the shared settings.
-    fn with_compatibility(&self, file: &Config) -> Config {
-        let mut config = file.clone();
-        config.broker.compatibility.get_or_insert(self.compatibility);
-        config
-    }
-
     /// The fingerprint of a file in this broker's cluster.
     pub(crate) fn fingerprint(&self, file: &Config) -> Result<Fingerprint, String> {
         Fingerprint::of(file, self.id).map_err(|error| error.to_string())
@@ -367,7 +353,7 @@ impl Broker {
     pub(crate) fn found_cluster(&self) -> Result<Common, ServeError> {
         // The file may have been reloaded since the start.
         let file = self.config();
-        Common::founded(&self.with_compatibility(&file), Fingerprint::of(&file, self.id)?)
+        Common::founded(&file, Fingerprint::of(&file, self.id)?)
     }
 
     /// The other members, if this broker leads a cluster.
@@ -482,12 +468,8 @@ pub(crate) fn bind_all(config: &Config) -> Result<Vec<Bound>, ServeError> {
 
 /// Sets TCP keepalive for the connections that the listeners accept from now on, and returns the watch that covers them while they
 /// are not idle.
-pub(crate) fn watch_hosts(
-    listeners: &[Bound],
-    config: &Config,
-    compatibility: Compatibility,
-) -> Result<HostWatch, ServeError> {
-    let timeout = host_timeout(config, compatibility);
+pub(crate) fn watch_hosts(listeners: &[Bound], config: &Config) -> Result<HostWatch, ServeError> {
+    let timeout = std::time::Duration::from_millis(config.limits.idle_timeout);
     for Bound { socket, address, .. } in listeners {
         postroad_dial::socket::set_keepalive(socket, timeout)
             .map_err(|source| ServeError::Bind { address: address.to_string(), source })?;

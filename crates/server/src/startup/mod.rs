@@ -1,7 +1,6 @@
 //! The wiring: how a broker starts in its data folder, takes its definitions, and stops.
 
 pub(crate) mod broker;
-pub(crate) mod compatibility;
 pub(crate) mod define;
 pub(crate) mod drift;
 pub(crate) mod files;

@@ -52,11 +52,7 @@ impl Node {
         Self {
             disk: MemDisk::new(),
             config: Config { settings, checkpoint_every, sabotage: plan.sabotage, started: 0 },
-            adapter: Arc::new(AdapterConfig {
-                broker: name.to_owned(),
-                compatibility,
-                ..AdapterConfig::default()
-            }),
+            adapter: Arc::new(AdapterConfig { broker: name.to_owned(), ..AdapterConfig::default() }),
             broker: None,
             conns: ConnIds::default(),
         }

@@ -74,7 +74,7 @@ impl TryFrom<Target> for AmqpTarget {
     }
 }
 
-/// Whether an AMQP connection leads to the broker that has described itself over HTTP. Before 0.4, brokers state only their names.
+/// Whether an AMQP connection leads to the broker that has described itself over HTTP.
 fn is_same_broker(client: &Client, session: &Session) -> bool {
     let open = client.peer();
     let instance = open.properties.as_ref().and_then(|all| all.get("postroad:instance")?.as_str());

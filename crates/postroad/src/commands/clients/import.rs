@@ -50,12 +50,6 @@ impl ImportArgs {
             .map_err(|error| Failure::usage(format!("{} can't be read: {error}", self.file.display())))?;
         block_on(async {
             let client = connect.connect().await?;
-            if client.peer().properties.is_none_or(|all| all.get("postroad:instance").is_none()) {
-                eprintln!(
-                    "note: brokers older than 0.4 count duplicates and expired messages as imported, and drop topic and \
-                     dead-letter headers"
-                );
-            }
             let is_topic = kind == "channel" && self.name.starts_with("topic://");
             let address = if is_topic { self.name.clone() } else { format!("{kind}://{}", self.name) };
             let sender = client.sender(&address, SenderOptions::default()).await?;

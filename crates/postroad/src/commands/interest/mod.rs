@@ -226,7 +226,7 @@ fn set(brokers: &[Api], channel: &str, switches: &Map<String, Value>) -> Outcome
     for broker in brokers {
         let name = name_of(broker)?;
         let channels = if is_pattern {
-            let wanted = bulk_pattern(broker, channel)?;
+            let wanted = bulk_pattern(channel)?;
             let all: Vec<Remarks> = broker.views(&Path::of("channels"))?;
             all.into_iter().map(|one| one.name).filter(|name| wanted.matches(name)).collect()
         } else {

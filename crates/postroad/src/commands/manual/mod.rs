@@ -7,7 +7,6 @@ use super::failure::{Failure, Outcome};
 use super::print;
 use clap::{Args, Command, ValueEnum};
 use postroad_config::Code;
-use postroad_model::compatibility::{Behaviour, Compatibility};
 use postroad_server::http::{Metric, metric_list, paths};
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
@@ -44,8 +43,6 @@ enum Part {
     Codes,
     /// The metrics for Prometheus
     Metrics,
-    /// The behaviours that each value of 'compatibility' selects
-    Compatibility,
 }
 
 impl ManualCommand {
@@ -93,45 +90,8 @@ fn page(part: Part, program: &Command) -> String {
         Part::Rest => rest(&mut text),
         Part::Metrics => metrics(&mut text),
         Part::Codes => codes(&mut text),
-        Part::Compatibility => compatibility(&mut text),
     }
     text
-}
-
-fn compatibility(text: &mut String) {
-    text.push_str(
-        "# Compatibility\n\n`[broker] compatibility` selects the behaviours that changed between releases.\n",
-    );
-    text.push_str(
-        "[Upgrade](../tasks/upgrade.md#compatibility) explains the default, and how to raise the value.\n",
-    );
-    for (lower, value) in Compatibility::ALL.into_iter().zip(&Compatibility::ALL[1..]) {
-        add(text, format_args!("\n## From {lower} to {value}\n"));
-        let changes = Behaviour::ALL.iter().map(|behaviour| behaviour.change());
-        let changes: Vec<_> = changes.filter(|change| change.since == *value).collect();
-        if changes.is_empty() {
-            text.push_str("No behaviour changes.\n");
-            continue;
-        }
-        add(text, format_args!("| name | up to {lower} | from {value} |\n| --- | --- | --- |\n"));
-        for change in changes {
-            add(
-                text,
-                format_args!(
-                    "| {} | {} | {} |\n",
-                    change.name,
-                    table_cell(change.before),
-                    table_cell(change.after)
-                ),
-            );
-        }
-    }
-}
-
-/// A text for a table. A long one gets a line for each sentence.
-fn table_cell(text: &str) -> String {
-    const LONG_WORDS: usize = 40;
-    if text.split(' ').count() > LONG_WORDS { text.replace(". ", ".<br>") } else { text.to_owned() }
 }
 
 const DEFINITIONS: &str = "

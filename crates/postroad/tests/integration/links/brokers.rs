@@ -4,7 +4,7 @@ use crate::{BINARY, free_port, show_log_on_failure, start_broker};
 use postroad_api::ask::{self, Ask};
 use postroad_config::{Options, load};
 use postroad_model::definition::{Backoff, Definition, LinkSettings};
-use postroad_server::{Broker, Compatibility, EngineThread};
+use postroad_server::{Broker, EngineThread};
 use postroad_testkit::{Launcher, Process};
 use std::cell::Cell;
 use std::net::SocketAddr;
@@ -53,8 +53,7 @@ impl Node {
         let options =
             Options { broker_name: self.name.into(), allow_open_remote: false, stores_elsewhere: false };
         let (config, report) = load(&self.folder.path().join("broker.toml"), &options);
-        let mut config = config.unwrap_or_else(|| panic!("{report}"));
-        config.broker.compatibility.get_or_insert(Compatibility::NEWEST);
+        let config = config.unwrap_or_else(|| panic!("{report}"));
         let broker = Broker::start(&config, EngineThread::Own).unwrap();
         let answer = broker.admin().ask(request).await.unwrap();
         tokio::task::spawn_blocking(move || broker.stop().unwrap()).await.unwrap();

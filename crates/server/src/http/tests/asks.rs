@@ -178,7 +178,7 @@ impl Asker {
 
     fn broker(&mut self) {
         self.ask(ask::applying(false));
-        self.ask(ask::set_broker(BrokerSettings { name: "A".into(), ..BrokerSettings::newest() }));
+        self.ask(ask::set_broker(BrokerSettings { name: "A".into(), ..BrokerSettings::default() }));
         self.ask(ask::set_users(None));
         self.ask(ask::admit_company_user("jo@corp".into(), Vec::new(), 0));
         self.ask(ask::set_company_sources(std::collections::BTreeMap::new()));
@@ -218,7 +218,7 @@ impl Asker {
 
 #[test]
 fn every_request_gets_the_answer_that_the_table_declares() {
-    let mut backend = Backend::with(BrokerSettings { keep_deleted: 60_000, ..BrokerSettings::newest() });
+    let mut backend = Backend::with(BrokerSettings { keep_deleted: 60_000, ..BrokerSettings::default() });
     backend.engine.bootstrap(0);
     let mut asker = Asker { backend, asked: BTreeSet::new() };
     asker.stores();

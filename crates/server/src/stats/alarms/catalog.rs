@@ -111,6 +111,13 @@ alarms! {
         recovery: format!("Member {} is responding again, or was removed", view.member),
         headline: Counted("member does", "members do", "not respond."),
     }
+    MemberTooOld { view: &'a MemberView } => {
+        code: "MEMBER_TOO_OLD", severity: Bad, subject: member(view),
+        text: format!("Member {} at {} runs an older release, and is refused", view.member, view.address),
+        remedy: "Redundancy is reduced. Stop the member, upgrade it to the leader's release, and start it.",
+        recovery: format!("Member {} was upgraded or removed", view.member),
+        headline: Counted("member needs", "members need", "an upgrade."),
+    }
     MemberExpected { cluster: Option<IpAddr> } => {
         code: "MEMBER_EXPECTED", severity: Bad, subject: Subject::ThisBroker,
         text: expected_by(cluster),

@@ -183,7 +183,11 @@ impl Found {
         if view.role != "leader" {
             self.outlook(view);
         }
-        self.raise_after(PATIENCE, self.ago(view.silent_ms), Condition::MemberSilent { view });
+        if view.too_old {
+            self.raise(Condition::MemberTooOld { view });
+        } else {
+            self.raise_after(PATIENCE, self.ago(view.silent_ms), Condition::MemberSilent { view });
+        }
         if let Some(damage) = &view.concerns.damage {
             self.raise(Condition::MemberDamaged { view, damage });
         }

@@ -71,7 +71,7 @@ pub(super) fn new_run_id() -> u64 {
 /// Whether any run of the benchmark has sent this message.
 pub(super) fn is_benchmark(payload: &[u8]) -> bool {
     let Some((head, stamp)) = payload.split_last_chunk::<STAMP_LEN>() else { return false };
-    // Releases before 0.5 write no marker. Their stamp follows the filler, and the highest byte of its time is 0.
+    // Stored messages from releases before 0.5 have no marker. Their stamp follows the filler, and the highest byte of its time is 0.
     stamp.starts_with(&MARKER) || (head.ends_with(&[FILLER; 16]) && stamp[8] == 0)
 }
 
