@@ -14,6 +14,7 @@ fn greeting() -> BytesMut {
     let mut properties = Fields::new();
     properties.insert("broker-id", Bytes::from_static(&[7; 16]));
     properties.insert("link", "hub");
+    properties.insert("postroad:compatibility", "0.7");
     for (key, number) in [("incarnation", 1_u64), ("time", 0), ("lowest-version", 1), ("highest-version", 3)] {
         properties.insert(key, number);
     }

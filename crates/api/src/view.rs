@@ -568,9 +568,6 @@ pub struct NeighbourView {
     pub id: String,
     /// Remote network address.
     pub address: String,
-    /// Features that are unavailable on this link, because the peer's release does not support them.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub lacks: Vec<String>,
 }
 
 /// The state of forwarding one queue's messages over a link.

@@ -115,11 +115,6 @@ pub enum Unchanged {
         "most of the site's members are still catching up or have a full disk: check 'postroad member list' and try again"
     )]
     SiteBehind,
-    /// A member can't take part in a site switch.
-    #[error(
-        "not all members run release 0.4 or later: check 'postroad member list' and upgrade the older members"
-    )]
-    NotUpgraded,
     /// The new member could not read the log.
     #[error(transparent)]
     TooOld(#[from] TooOld),

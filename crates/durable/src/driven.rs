@@ -63,7 +63,7 @@ impl Driven {
         self.each(|engine| {
             engine.recovered(continues);
             engine.configure(setup.broker.clone());
-            engine.bootstrap_at(setup.started, setup.level);
+            engine.bootstrap(setup.started);
         });
     }
 
@@ -72,7 +72,7 @@ impl Driven {
         self.each(|engine| {
             engine.took_over();
             engine.configure(settings.clone());
-            engine.bootstrap_at(started, engine.level());
+            engine.bootstrap(started);
         });
     }
 

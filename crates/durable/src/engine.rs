@@ -144,6 +144,13 @@ impl<R> DurableEngine<R> {
         self.engine.handle(now, command);
     }
 
+    /// As [`Engine::migrate`].
+    pub fn migrate(&mut self, has_activemq_dialect: bool) -> Vec<postroad_engine::Migration> {
+        let mut done = Vec::new();
+        self.engine.each(|engine| done = engine.migrate(has_activemq_dialect));
+        done
+    }
+
     /// Asks on behalf of an operator; gives the number of the [`Reply`] to come.
     pub fn ask(&mut self, now: Now, request: Box<Request>) -> u64 {
         let reply = self.next_reply;
@@ -193,7 +200,6 @@ impl<R> DurableEngine<R> {
         if let Some(failure) = self.failure.take() {
             return Err(failure);
         }
-        self.raise_level();
         self.engine.take_output(&mut self.out);
         self.out.steps.iter_mut().for_each(see);
         if let Some(last) = self.out.steps.last() {

@@ -15,7 +15,6 @@ use postroad_journal::{
     BatchWriter, Disk, Error, FreeError, JournalId, Keeper, Lsn, Options, Reader, Recovered, Recovery,
     SegmentNumber, Stop,
 };
-use postroad_model::compatibility::Compatibility;
 use postroad_model::settings::BrokerSettings;
 use postroad_record::{Format, FramePlace};
 use serde::Deserialize;
@@ -312,11 +311,6 @@ impl Reading {
     #[must_use]
     pub fn retaining(self, retained: RetentionLimits) -> Self {
         Self { retained, ..self }
-    }
-
-    /// Sets the compatibility with which a single broker begins.
-    pub const fn set_compatibility(&mut self, compatibility: Option<Compatibility>) {
-        self.setup.broker.compatibility = compatibility;
     }
 
     /// Whether there is nothing in the folder: no broker has begun in it.

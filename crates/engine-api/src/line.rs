@@ -12,8 +12,6 @@ pub struct LineReport {
     pub ahead: u64,
     /// Whether a message that waits for this line waits for the network, and not for a moment's work.
     pub is_full: bool,
-    /// Whether the peer takes [`Effect::SendAhead`](crate::Effect::SendAhead).
-    pub sends_ahead: bool,
     /// The figures for operators.
     pub view: LineView,
 }

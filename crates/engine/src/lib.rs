@@ -40,6 +40,7 @@ mod topic;
 mod traffic;
 mod transaction;
 mod trigger;
+mod upgrade;
 mod view;
 
 pub use postroad_api as admin;
@@ -60,3 +61,4 @@ pub use state::members::Miscount;
 pub use state::references::BrokenReference;
 pub use state::selectors::UnreadableSelector;
 pub use state::snapshot::PIECE as SNAPSHOT_PIECE;
+pub use upgrade::Migration;

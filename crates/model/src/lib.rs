@@ -6,7 +6,6 @@
 
 pub mod address;
 pub mod annotations;
-pub mod compatibility;
 pub mod definition;
 pub mod dialect;
 pub mod fields;

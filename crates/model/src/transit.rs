@@ -62,8 +62,8 @@ pub struct Carried {
 }
 
 impl Carried {
-    /// The attempts that have failed. A message that was only sent before a restart has a delivery count of 1, so that brokers before
-    /// 0.5 flag it as redelivered, and a mark in its `report`.
+    /// The attempts that have failed. A message that was only sent before a restart has a delivery count of 1,
+    /// and a mark in its `report`.
     #[must_use]
     pub fn failed_attempts(&self) -> u32 {
         self.failed.saturating_sub(self.report.is_maybe_sent().into())
@@ -141,7 +141,7 @@ pub enum LinkRole {
     Router,
     /// It has a default route, and needs neighbours that are routers.
     Leaf,
-    /// It says nothing, like ActiveMQ and the releases before 0.4. It has the whole table, and can't serve leaves.
+    /// It says nothing, like ActiveMQ. It has the whole table, and can't serve leaves.
     Unannounced,
 }
 

@@ -42,7 +42,7 @@ pub enum Key {
     Session(Name),
     /// The broker advertises the queue, alias, remote queue or broker alias of this name.
     Host(Name),
-    /// The broker keeps publications, gives receipts and agrees on owners. Brokers of release 0.2 lack this entry.
+    /// The broker keeps publications, gives receipts and agrees on owners. ActiveMQ lacks this entry.
     Capabilities,
     /// The broker's [`Statement`] about the owners of the queue of this name.
     Owner(Name),

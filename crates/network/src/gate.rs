@@ -11,7 +11,7 @@ pub(crate) struct Gate {
     leaving: Rules,
     /// Rights and filters of the end that receives. Links of two brokers are not paired, so each of its links counts.
     arriving: Vec<[Rules; 2]>,
-    /// One end is of a release that refuses the queues of subscriptions.
+    /// One end has announced no capabilities, like ActiveMQ, and so refuses the queues of subscriptions.
     pub(crate) is_old: bool,
 }
 

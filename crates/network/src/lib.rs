@@ -434,11 +434,20 @@ impl Network {
             && graph.leads_here(from, &Key::Queue(format!("{SUBSCRIPTION_QUEUE}/{topic}").into()))
     }
 
-    /// The brokers that run a release before 0.4, as far as their complete entries show.
-    pub fn earlier_releases(&self) -> impl Iterator<Item = BrokerId> {
-        let is_new = |broker| self.wide.entries.capabilities(broker).is_some_and(Capabilities::are_announced);
-        self.brokers()
-            .filter(move |&id| id != self.own && !id.is_foreign() && self.is_complete(id) && !is_new(id))
+    /// Whether a broker takes part in the protocols between brokers. ActiveMQ does not, and neither does one whose entries have yet to
+    /// arrive.
+    #[must_use]
+    pub fn takes_part(&self, broker: BrokerId) -> bool {
+        broker == self.own || self.wide.entries.capabilities(broker).is_some_and(|it| !it.is_outdated)
+    }
+
+    fn is_outdated(&self, broker: BrokerId) -> bool {
+        self.wide.entries.capabilities(broker).is_some_and(|it| it.is_outdated)
+    }
+
+    /// The brokers that behave as a release before 0.7.
+    pub fn outdated_brokers(&self) -> impl Iterator<Item = BrokerId> {
+        self.holders(&Key::Capabilities).filter(|broker| self.is_outdated(*broker))
     }
 
     /// Whether a broker announces a feature.

@@ -21,7 +21,7 @@ impl Network {
         self.holders(key).filter(|broker| self.was_reached(*broker)).collect()
     }
 
-    /// The instances of an advertised name. An unreadable value counts as the default, as in older releases.
+    /// The instances of an advertised name. An unreadable value counts as the default.
     pub fn advertisements(&self, name: &str) -> impl Iterator<Item = (BrokerId, Advertisement)> + use<'_> {
         self.of_others(&Key::Host(name.into())).map(|(broker, value)| match value {
             Value::Host(it) => (broker, (**it).clone()),

@@ -37,8 +37,6 @@ pub(crate) struct Index {
     virtual_queues: Vec<Place>,
     /// For leaves with a matching wildcard.
     offers: Vec<Place>,
-    /// A broker of release 0.3 waits for the answers of all others, so all must see its claims.
-    has_earlier_release: bool,
     /// The queues in the lists above.
     queues: BTreeSet<Key>,
     /// The contents of the lists above, to find the views that differ under another index. `None` stands for all leaves.
@@ -63,7 +61,6 @@ impl Index {
         let mut has_leaf_without_rules = false;
         for (broker, _) in entries.brokers() {
             let capabilities = entries.capabilities(broker);
-            index.has_earlier_release |= capabilities.is_some_and(|it| !it.are_announced());
             if is_router(broker) {
                 index.common.extend([Key::Capabilities, Key::Role, Key::Retains].map(|key| (broker, key)));
             } else if !has_leaf_without_rules
@@ -77,7 +74,6 @@ impl Index {
         for (key, broker, _) in entries.all() {
             let list = match key {
                 Key::QueuePattern(_) => &mut index.common,
-                Key::Owner(_) if index.has_earlier_release => &mut index.common,
                 Key::Host(_) => &mut index.hosts,
                 Key::Offered(_) => &mut index.offers,
                 Key::VirtualQueue(_) => &mut index.virtual_queues,
@@ -116,7 +112,6 @@ impl Index {
             | Key::Host(_)
             | Key::Offered(_)
             | Key::VirtualQueue(_) => true,
-            Key::Owner(_) => self.has_earlier_release,
             Key::Queue(_) => self.queues.contains(key) || may_be_virtual(entries, key),
             _ => false,
         }
@@ -157,9 +152,6 @@ impl Index {
 
     /// Reduces the statements in a leaf's view to the keys that it watches, so that the choice of other owners changes nothing there.
     pub(crate) fn narrow(&self, entries: &Entries, leaf: BrokerId, view: &mut BTreeMap<Place, Value>) {
-        if self.has_earlier_release {
-            return;
-        }
         for (_, key, value) in entries.broker(leaf).into_iter().flat_map(|it| it.since(0)) {
             let (Key::Watch(queue), Some(Value::Watch(watch))) = (key, value) else { continue };
             let Some(keys) = watch.keys else { continue };

@@ -36,8 +36,8 @@ pub use dead_letter::{DeadLetter, HeaderField, HeaderValue};
 pub use event::{Extra, Feedback, StoredEvent};
 pub use fact::{
     AdvertisedSettings, ClockSteps, Delegation, Fact, FactKey, FileSettings, KnownChannel, KnownInstance,
-    KnownLink, Leftover, MqiAttributes, RawFact, RedeliveryDelay, ResendBatch, STEP_MS, StoredCompatibility,
-    SubscriptionGeneration, UserIdentity,
+    KnownLink, Leftover, MqiAttributes, RawFact, RedeliveryDelay, ResendBatch, STEP_MS,
+    SubscriptionGeneration, Upgrade, UserIdentity,
 };
 pub use fork::{Fork, ForkedStore, Replicated};
 pub use kept::{KeptJoin, KeptObject, KeptReader};
@@ -838,7 +838,7 @@ pub enum Record {
         /// False if it has ended.
         exists: bool,
     },
-    /// The data comes from release 0.1 or 0.2, so its default compatibility is 0.2.
+    /// The data comes from release 0.1 or 0.2.
     UpgradedFrom0_2,
     /// Where a rule of a bridge resumes at its server.
     BridgePosition {

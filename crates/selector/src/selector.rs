@@ -154,12 +154,6 @@ impl Selector {
         crate::parts::parts(self.source())
     }
 
-    /// Whether it uses the prefix `convert_string_expressions:`, at any depth.
-    #[must_use]
-    pub fn converts_strings(&self) -> bool {
-        self.tokens().any(|token| token == Token::Convert)
-    }
-
     /// The identifiers that it names, in their order.
     pub fn identifiers(&self) -> impl Iterator<Item = Box<str>> {
         self.tokens().filter_map(|token| match token {

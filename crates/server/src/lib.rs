@@ -36,8 +36,9 @@ pub use crate::startup::broker::Broker;
 pub use crate::startup::lost::{LostError, LostMessages};
 pub use crate::startup::offline::{check_data, leave_cluster, separate};
 pub use crate::startup::storage::{BACKUP, StorageError, UNFINISHED_RESTORE};
-pub use crate::startup::upgrade::{PendingChange, UpgradeReport, check_upgrade};
+pub use crate::startup::upgrade::{UpgradeReport, check_upgrade};
 pub use cluster::MemberError;
+pub use postroad_engine::Migration;
 pub use postroad_engine::{LostAt, LostMessage};
 pub use salvage::{SalvageError, salvage};
 

@@ -10,7 +10,7 @@
 //! - `messages` are compared to the byte; `ledger` is the naive model of the records, `shadow` what clients know;
 //! - `catalogue`, `workload`, `faults` are what happens, `healing` the end without faults; `check` has a file for each
 //!   promise; `run` is a run from a seed;
-//! - `profile` is the compatibility value and the features of a run; `policies` is the operator who changes policies.
+//! - `profile` is the features of a run; `policies` is the operator who changes policies.
 //!
 //! `network` is a world of its own: two such brokers with links between them, whose lines are cut, stall and bring old bytes.
 //! `cluster` puts three members in the place of the one broker.

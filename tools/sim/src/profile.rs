@@ -1,10 +1,9 @@
-//! How the brokers of a run are configured: their compatibility value, and the features that the history uses.
+//! How the brokers of a run are configured: the features that the history uses.
 //!
 //! A seed gives the same history only with the same profile. All choices that features add come from [`Random::for_features`], so a
 //! run without features uses the main stream exactly as its seed always did.
 
 use crate::random::Random;
-use postroad_model::compatibility::Compatibility;
 use std::fmt;
 
 /// Separates the stream that chooses a profile from the streams of the run.
@@ -87,20 +86,18 @@ impl fmt::Display for Features {
     }
 }
 
-/// The configuration of a run. It has no default: every run names its compatibility value.
+/// The configuration of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Profile {
-    /// `[broker] compatibility` of every broker.
-    pub compatibility: Compatibility,
     /// The features in use.
     pub features: Features,
 }
 
 impl Profile {
-    /// The newest compatibility value with every feature.
-    pub const NEWEST: Self = Self { compatibility: Compatibility::NEWEST, features: Features::ALL };
+    /// Every feature.
+    pub const FULL: Self = Self { features: Features::ALL };
 
-    /// Three seeds of four get the newest value, and the others an older one. Each feature is in three seeds of four.
+    ///  Each feature is in three seeds of four.
     #[must_use]
     pub fn of_seed(seed: u64) -> Self {
         let mut random = Random::new(seed ^ PROFILE_STREAM);
@@ -110,10 +107,7 @@ impl Profile {
                 features = features.with(feature);
             }
         }
-        let older: Vec<_> =
-            Compatibility::ALL.into_iter().filter(|it| *it != Compatibility::NEWEST).collect();
-        let compatibility = if random.one_in(4) { random.pick(&older).copied() } else { None };
-        Self { compatibility: compatibility.unwrap_or(Compatibility::NEWEST), features }
+        Self { features }
     }
 
     /// Whether the history uses a feature.
@@ -126,7 +120,7 @@ impl Profile {
 /// The arguments of `postroad-sim` that choose this profile.
 impl fmt::Display for Profile {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "--compatibility {} --features {}", self.compatibility, self.features)
+        write!(f, "--features {}", self.features)
     }
 }
 
@@ -135,16 +129,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn most_seeds_run_at_the_newest_value_and_every_value_has_seeds() {
-        let values: Vec<_> = (1..=100).map(|seed| Profile::of_seed(seed).compatibility).collect();
-        assert!(values.iter().filter(|value| **value == Compatibility::NEWEST).count() > 60);
-        assert!(Compatibility::ALL.iter().all(|value| values.contains(value)));
-    }
-
-    #[test]
     fn a_printed_profile_can_be_read_back() {
-        for Profile { compatibility, features } in (1..=100).map(Profile::of_seed) {
-            assert_eq!(compatibility.to_string().parse(), Ok(compatibility));
+        for Profile { features } in (1..=100).map(Profile::of_seed) {
             assert_eq!(Features::parse(&features.to_string()), Ok(features));
         }
         assert_eq!(Features::parse(&Features::NONE.to_string()), Ok(Features::NONE));

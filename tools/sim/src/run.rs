@@ -16,7 +16,7 @@ const SEATS: usize = 5;
 pub struct Plan {
     /// The seed; everything follows from it.
     pub seed: u64,
-    /// The compatibility value and the features.
+    /// The features.
     pub profile: Profile,
     /// Operations of clients and operators before healing begins.
     pub operations: u64,

@@ -7,12 +7,11 @@ use crate::profile::{Feature, Features, Profile};
 use crate::run::{Outcome, Plan, run, run_cluster};
 use crate::world::Tally;
 use crate::{disks, network, sites, topics};
-use postroad_model::compatibility::Compatibility;
 
 /// Regression seeds and planted bugs keep the profile with which they were found. For most of them it is this one.
 pub(crate) const PLAN: Plan = Plan {
     seed: 1,
-    profile: Profile { compatibility: Compatibility::V0_3, features: Features::NONE },
+    profile: Profile { features: Features::NONE },
     operations: 400,
     sabotage: Sabotage::None,
     calm: false,
@@ -22,7 +21,7 @@ pub(crate) const PLAN: Plan = Plan {
     trace: 60,
 };
 
-const NEWEST: Plan = Plan { profile: Profile::NEWEST, ..PLAN };
+const FULL: Plan = Plan { profile: Profile::FULL, ..PLAN };
 
 /// A plan with the profile that the command line gives this seed.
 fn of_seed(seed: u64, plan: Plan) -> Plan {
@@ -124,7 +123,7 @@ fn a_first_attempt_may_come_late() {
 
 #[test]
 fn the_same_seed_gives_the_same_run() {
-    let plan = Plan { seed: 99, ..NEWEST };
+    let plan = Plan { seed: 99, ..FULL };
     assert_eq!(run(&plan).digest, run(&plan).digest);
 }
 
@@ -179,7 +178,7 @@ fn linked_brokers_lose_and_double_nothing() {
 
 #[test]
 fn narrow_lines_keep_the_promises_through_cuts_in_large_transfers() {
-    let plans = (1..=3).map(|seed| Plan { seed, operations: 300, narrow: true, ..NEWEST });
+    let plans = (1..=3).map(|seed| Plan { seed, operations: 300, narrow: true, ..FULL });
     let tallies: Vec<Tally> = plans.map(|plan| passes(network::run, plan)).collect();
     assert!(tallies.iter().any(|tally| tally.cut_transfers > 0 && tally.delivered > 20), "{tallies:?}");
 }
@@ -202,7 +201,7 @@ fn no_confirmed_message_ends_in_silence_whatever_operators_do() {
     for seed in [5, 12, 21, 22] {
         confirmed += passes(network::run_operators, Plan { seed, operations: 40, ..PLAN }).confirmed;
     }
-    confirmed += passes(network::run_operators, Plan { operations: 40, ..NEWEST }).confirmed;
+    confirmed += passes(network::run_operators, Plan { operations: 40, ..FULL }).confirmed;
     assert!(confirmed > 40, "only {confirmed} messages were confirmed");
 }
 
@@ -227,8 +226,7 @@ fn a_salvage_without_the_log_of_topics_does_not_take_kept_publications_again() {
 /// The leaf is replaced, and its hub forwards the publications that waited for it before its subscriber is back.
 #[test]
 fn a_replaced_leaf_gets_the_publications_that_were_kept_for_its_predecessor() {
-    let profile =
-        Profile { compatibility: Compatibility::V0_4, features: Features::NONE.with(Feature::Leaves) };
+    let profile = Profile { features: Features::NONE.with(Feature::Leaves) };
     passes(network::run_operators, Plan { seed: 26, profile, operations: 40, ..PLAN });
 }
 
@@ -242,7 +240,7 @@ fn a_tail_that_is_lost_unnoticed_after_an_orderly_stop_is_found() {
 
 #[test]
 fn the_same_seed_gives_linked_brokers_the_same_history() {
-    let plan = Plan { seed: 99, ..NEWEST };
+    let plan = Plan { seed: 99, ..FULL };
     assert_eq!(network::run(&plan).digest, network::run(&plan).digest);
 }
 
@@ -307,7 +305,7 @@ fn a_relay_that_is_cut_off_delivers_no_resent_message() {
 #[test]
 fn routes_that_wait_do_not_reload_their_messages_for_ever() {
     let features = Features::NONE.with(Feature::Policies).with(Feature::Groups);
-    let profile = Profile { compatibility: Compatibility::V0_4, features };
+    let profile = Profile { features };
     passes(network::run_branches, Plan { seed: 75, profile, operations: 250, ..PLAN });
 }
 
@@ -315,14 +313,14 @@ fn routes_that_wait_do_not_reload_their_messages_for_ever() {
 #[test]
 fn recalls_pause_while_a_hub_is_cut_off() {
     let features = Features::NONE.with(Feature::Groups).with(Feature::Leaves);
-    let profile = Profile { compatibility: Compatibility::V0_4, features };
+    let profile = Profile { features };
     passes(network::run_branches, Plan { seed: 68, profile, operations: 320, ..PLAN });
 }
 
 /// A half-open link keeps the statement of a former owner alive, so the others send its messages home again.
 #[test]
 fn messages_do_not_go_back_and_forth_while_brokers_disagree_about_an_owner() {
-    let profile = Profile { compatibility: Compatibility::V0_3, ..Profile::of_seed(261) };
+    let profile = Profile::of_seed(261);
     passes(network::run_branches, Plan { seed: 261, profile, operations: 410, ..PLAN });
 }
 
@@ -419,7 +417,7 @@ fn recalls_pause_while_brokers_disagree_about_a_route() {
 #[test]
 fn a_relay_forwards_no_rest_of_a_backlog_that_has_partly_gone_home() {
     for (seed, operations) in [(93, 8), (195, 8)] {
-        let profile = Profile { compatibility: Compatibility::V0_6, features: Features::NONE };
+        let profile = Profile { features: Features::NONE };
         passes(network::run_outages, Plan { seed, profile, operations, ..PLAN });
     }
 }
@@ -428,9 +426,7 @@ fn a_relay_forwards_no_rest_of_a_backlog_that_has_partly_gone_home() {
 #[test]
 fn publications_keep_their_order_when_hubs_restart() {
     for seed in [1, 7] {
-        let plan = of_seed(seed, PLAN);
-        let profile = Profile { compatibility: Compatibility::V0_7, ..plan.profile };
-        passes(network::run_order, Plan { profile, operations: 200, ..plan });
+        passes(network::run_order, Plan { operations: 200, ..of_seed(seed, PLAN) });
     }
 }
 
@@ -438,9 +434,7 @@ fn publications_keep_their_order_when_hubs_restart() {
 #[test]
 fn joins_keep_the_order_of_publications() {
     for seed in [21, 69, 77] {
-        let plan = of_seed(seed, PLAN);
-        let profile = Profile { compatibility: Compatibility::V0_7, ..plan.profile };
-        passes(network::run_order, Plan { profile, operations: 200, ..plan });
+        passes(network::run_order, Plan { operations: 200, ..of_seed(seed, PLAN) });
     }
 }
 
@@ -473,7 +467,7 @@ fn the_resent_copy_of_a_join_does_not_confirm_its_publication() {
 /// A hub took an event that one leaf had joined to another for the latest publication of the first.
 #[test]
 fn a_joined_event_that_another_leaf_publishes_is_no_predecessor_of_its_first_leaf() {
-    let profile = Profile { features: Features::NONE.with(Feature::Leaves), ..Profile::NEWEST };
+    let profile = Profile { features: Features::NONE.with(Feature::Leaves) };
     passes(network::run_order, Plan { seed: 14_300_602, operations: 400, profile, ..PLAN });
 }
 
@@ -516,13 +510,8 @@ fn two_lagging_members_do_not_wait_for_each_other() {
 /// A hand-over during each snapshot transfer, a long promise at a restart, and hand-overs that fail on a slow line.
 #[test]
 fn an_incident_leaves_nothing_behind_for_the_next() {
-    for (seed, incidents, compatibility) in [
-        (930_009, 2, Compatibility::NEWEST),
-        (930_018, 2, Compatibility::V0_2),
-        (930_159, 3, Compatibility::V0_3),
-        (930_441, 3, Compatibility::NEWEST),
-    ] {
-        let profile = Profile { compatibility, ..Profile::of_seed(seed) };
+    for (seed, incidents) in [(930_009, 2), (930_018, 2), (930_159, 3), (930_441, 3)] {
+        let profile = Profile::of_seed(seed);
         let plan = Plan { seed, profile, operations: incidents * sites::maintenance::INCIDENT, ..PLAN };
         assert!(passes(sites::maintenance::run, plan).confirmed > 100);
     }

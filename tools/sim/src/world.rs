@@ -76,7 +76,7 @@ pub struct World {
     pub random: Random,
     /// The stream for the choices that features add.
     pub feature_random: Random,
-    /// The compatibility value and the features.
+    /// The features.
     pub profile: Profile,
     /// The clocks.
     pub now: Now,
@@ -132,12 +132,10 @@ impl World {
     /// If it does not start.
     pub fn new(plan: &Plan, seats: usize, trace_lines: usize) -> Result<Self, Violation> {
         let Plan { seed, profile, sabotage, transactions, .. } = *plan;
-        let compatibility = profile.compatibility;
         let mut random = Random::new(seed);
         let memory = if random.one_in(4) { random.range(2_000, 60_000) } else { 1 << 30 };
         let settings = BrokerSettings {
             name: "sim".into(),
-            compatibility: Some(compatibility),
             max_window: 200,
             job_batch: 3,
             memory,

@@ -16,12 +16,10 @@ use std::sync::Arc;
 
 /// The annotation's key.
 const KEY: &str = "x-opt-postroad";
-/// Bytes that a neighbour allows for annotations on top of its largest message. Releases before 0.4 read no more than that.
+/// Bytes that a neighbour allows for annotations on top of its largest message.
 pub(crate) const MAX_ANNOTATIONS: usize = 64 * 1024;
-/// Bytes of annotations that this release reads. That is room for the marks of 260,000 subscriptions, which no network table holds.
+/// Bytes of annotations that a broker reads. That is room for the marks of 260,000 subscriptions, which no network table holds.
 pub(super) const MAX_LONG_ANNOTATIONS: usize = 4 * 1024 * 1024;
-/// Ids at the end of a path that an earlier release is sent.
-pub(super) const MAX_SHORT_PATH: usize = 3_000;
 /// Bytes of annotations up to which later messages may refer to them.
 const MAX_KEPT: usize = 1024;
 
@@ -77,7 +75,7 @@ impl Tag {
     }
 }
 
-/// The number and the origin's event id of a flow's latest message. From version 3 they cross as their differences from these, which
+/// The number and the origin's event id of a flow's latest message. They cross as their differences from these, which
 /// mostly repeat, and so compress to nothing.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Counters {

@@ -1,4 +1,4 @@
-//! The frames that version 3 of the link protocol adds to AMQP (docs/internals/link-protocol.md, "Line frames").
+//! The frames that the link protocol adds to AMQP (docs/internals/link-protocol.md, "Line frames").
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use postroad_amqp_codec::frame::FRAME_HEADER_LEN;

@@ -9,12 +9,16 @@ use postroad_model::definition::{Compression, Direction, LinkSettings};
 use postroad_model::id::BrokerId;
 use postroad_model::name::shorten;
 use postroad_model::refusal::{Code, Refusal};
+use postroad_model::release;
 use postroad_model::transit::{Generation, Hello, LineTerms, LinkRole};
+use std::ops::RangeInclusive;
 
 /// The capability by which a connection is a link's: desired by the broker that calls, offered by the one that answers.
 pub(crate) const LINK: Symbol = Symbol::from_static("postroad-link");
-/// The versions of the link protocol that this broker speaks: the lowest and the highest.
-const VERSIONS: (u32, u32) = (1, 3);
+/// The version of the link protocol.
+const VERSION: u32 = 3;
+/// The property by which a broker says as which release it behaves.
+const BEHAVIOUR: &str = "postroad:compatibility";
 /// Transfer frames that a neighbour may send ahead. A client's window would hold a long line back.
 const WINDOW: u32 = 65_536;
 /// Milliseconds within which a neighbour must have answered a call (NET-109).
@@ -106,8 +110,8 @@ pub(crate) fn properties(hello: &Hello, partial_bytes: u64) -> Fields {
         }
     }
     fields.insert(PARTIAL_BYTES, partial_bytes);
-    fields.insert(LOWEST, VERSIONS.0);
-    fields.insert(HIGHEST, VERSIONS.1);
+    fields.insert(LOWEST, VERSION);
+    fields.insert(HIGHEST, VERSION);
     fields
 }
 
@@ -121,24 +125,15 @@ fn insert_generation(fields: &mut Fields, [number, proof]: [&'static str; 2], ge
 /// Reads who a neighbour is.
 ///
 /// # Errors
-/// `LINK_PEER_MISMATCH` if there is no common version, or if something is missing.
+/// `LINK_PEER_MISMATCH` if it runs another protocol version or an earlier behaviour, or if something is missing.
 pub(crate) fn read(open: &Open) -> Result<Hello, Refusal> {
     let name = open.container_id.as_str();
     let mismatch = |text: String| Refusal::new(Code::LinkPeerMismatch, shorten(name), text);
     let property = |key: &str| open.properties.as_ref().and_then(|properties| properties.get(key));
     let lacks = |key: &str| mismatch(format!("broker '{}' did not send its {key}", shorten(name)));
     let number = |key: &str| property(key).and_then(Value::as_u64).ok_or_else(|| lacks(key));
-    let (lowest, highest) = (number(LOWEST)?, number(HIGHEST)?);
-    if lowest > VERSIONS.1.into() || highest < VERSIONS.0.into() {
-        let text = format!(
-            "broker '{}' supports link protocol versions {lowest} to {highest}, but this broker supports {} to {}: upgrade \
-             the older broker",
-            shorten(name),
-            VERSIONS.0,
-            VERSIONS.1
-        );
-        return Err(mismatch(text));
-    }
+    check_release(name, number(LOWEST)?..=number(HIGHEST)?, property(BEHAVIOUR).and_then(Value::as_str))
+        .map_err(mismatch)?;
     let id = |key: &str| match property(key) {
         Some(Value::Binary(id)) => <[u8; 16]>::try_from(&id[..]).ok().map(BrokerId),
         _ => None,
@@ -166,16 +161,35 @@ pub(crate) fn read(open: &Open) -> Result<Hello, Refusal> {
     })
 }
 
+/// Refuses a neighbour that does not behave as this release does, with the steps to take.
+fn check_release(name: &str, versions: RangeInclusive<u64>, behaviour: Option<&str>) -> Result<(), String> {
+    let (name, own) = (shorten(name), env!("CARGO_PKG_VERSION"));
+    if *versions.start() > VERSION.into() {
+        return Err(format!(
+            "broker '{name}' requires link protocol version {}, but this broker supports {VERSION}: upgrade this broker",
+            versions.start()
+        ));
+    }
+    let runs = match behaviour.filter(|_| versions.contains(&VERSION.into())) {
+        None => "a release before 0.7".to_owned(),
+        Some(value) if release::is_current(value) => return Ok(()),
+        Some(value) => format!("compatibility {}", shorten(value)),
+    };
+    Err(format!(
+        "broker '{name}' runs {runs}: stop it, upgrade it to {own} and start it, without changing its compatibility setting"
+    ))
+}
+
 fn number(open: &Open, key: &str) -> Option<u64> {
     open.properties.as_ref()?.get(key)?.as_u64()
 }
 
-/// The terms of a neighbour. Before version 3 it says only its `dead`, as AMQP's idle time-out.
+/// The terms of a neighbour. Its `dead` is AMQP's idle time-out.
 fn read_terms(open: &Open) -> Option<LineTerms> {
     let dead = 2 * u64::from(open.idle_time_out.filter(|ms| *ms > 0)?);
     let word = open.properties.as_ref().and_then(|properties| properties.get(COMPRESSION)?.as_str());
     Some(LineTerms {
-        heartbeat: number(open, HEARTBEAT).unwrap_or(dead / 3).clamp(1, dead - 1),
+        heartbeat: number(open, HEARTBEAT)?.clamp(1, dead - 1),
         dead,
         compression: COMPRESSIONS
             .iter()
@@ -183,11 +197,6 @@ fn read_terms(open: &Open) -> Option<LineTerms> {
             .map(|(compression, _)| *compression),
         bandwidth: number(open, BANDWIDTH),
     })
-}
-
-/// The version of the link protocol that both brokers speak.
-pub(crate) fn version(open: &Open) -> u64 {
-    number(open, HIGHEST).unwrap_or(1).min(VERSIONS.1.into())
 }
 
 /// The bytes of large messages that may be incomplete at a neighbour.
@@ -233,6 +242,7 @@ mod tests {
             line: Some(TERMS),
         };
         let mut fields = properties(&hello, 1 << 20);
+        fields.insert(BEHAVIOUR, "0.7");
         change(&mut fields);
         Open {
             container_id: hello.name,
@@ -251,10 +261,20 @@ mod tests {
         let theirs = Generation { number: 6, proof: "theirs".into() };
         assert_eq!(hello.peer_generation, Some((BrokerId([8; 16]), theirs)));
         assert_eq!(hello.line, Some(TERMS));
-        let older = read(&open(|fields| fields.insert(HEARTBEAT, Value::Null))).unwrap();
-        assert_eq!(older.line.map(|terms| terms.heartbeat), Some(20_000));
         // Versions that are not known yet don't matter while one is common.
         assert!(read(&open(|fields| fields.insert(HIGHEST, 9_u32))).is_ok());
+    }
+
+    #[test]
+    fn an_earlier_release_or_behaviour_is_refused() {
+        let code =
+            |key, value: Value| read(&open(|fields| fields.insert(key, value))).err().map(|it| it.code);
+        for value in ["0.2", "0.6"] {
+            assert_eq!(code(BEHAVIOUR, value.into()), Some(Code::LinkPeerMismatch), "{value}");
+        }
+        assert_eq!(code(BEHAVIOUR, Value::Null), Some(Code::LinkPeerMismatch));
+        assert_eq!(code(HIGHEST, 2_u32.into()), Some(Code::LinkPeerMismatch));
+        assert_eq!(code(LOWEST, 1_u32.into()), None, "release 0.7 offers the versions 1 to 3");
     }
 
     #[test]
@@ -265,7 +285,6 @@ mod tests {
         });
         let refusal = read(&newer).unwrap_err();
         assert_eq!(refusal.code, Code::LinkPeerMismatch);
-        assert!(refusal.message.contains("supports link protocol versions 4 to 5"), "{refusal}");
         for key in [BROKER_ID, INCARNATION, NAME, TIME, LOWEST, HIGHEST] {
             let said = read(&open(|fields| fields.insert(key, Value::Null))).unwrap_err().message;
             assert!(said.ends_with(&format!("did not send its {key}")), "{said}");

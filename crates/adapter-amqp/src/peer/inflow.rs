@@ -114,7 +114,7 @@ impl Adapter {
         self.flush_accepted();
         // The annotations come on top of what the store counts.
         let max = self.config.message_limit(Some(max_message_size)).saturating_add(MAX_ANNOTATIONS as u64);
-        let sender = self.peer.as_ref().filter(|peer| peer.line.has_frames).and_then(|peer| peer.id);
+        let sender = self.peer.as_ref().and_then(|peer| peer.id);
         let (partials, partial_bytes) = (Arc::clone(&self.config.partials), self.config.partial_bytes());
         let Some(link) = self.asked(no) else { return };
         link.held = Held::Producer(key);
@@ -182,9 +182,7 @@ impl Adapter {
             Taken::Large => self.tell_credit(no),
             Taken::Whole(joined) => match inflow.read(piece, joined.as_ref(), &mut peer.memory) {
                 Ok((message, mut carried)) => {
-                    if peer.line.has_frames {
-                        inflow.counters.add(&mut number, &mut carried);
-                    }
+                    inflow.counters.add(&mut number, &mut carried);
                     if joined.map_or(piece.payload.len(), |joined| joined.len()) >= LARGE {
                         self.large_message(no, piece.delivery, false);
                     }

@@ -31,8 +31,6 @@ pub(super) struct Line {
     /// Monotonic milliseconds.
     pub(super) now: u64,
     pub(super) window: Window,
-    /// The peer speaks version 3.
-    pub(super) has_frames: bool,
     /// Our `open` frame has been given out, so line frames may follow.
     is_started: bool,
     /// The peer has sent what can't be read. Nothing behind that is.
@@ -62,8 +60,7 @@ impl Default for Line {
     fn default() -> Self {
         Self {
             now: 0,
-            window: Window::new(false),
-            has_frames: false,
+            window: Window::new(),
             is_started: false,
             is_broken: false,
             compression: Compression::Off,
@@ -84,9 +81,8 @@ impl Default for Line {
 
 impl Line {
     /// The peer has introduced itself.
-    pub(super) fn meet(&mut self, has_frames: bool, terms: Option<LineTerms>) {
-        (self.has_frames, self.window) = (has_frames, Window::new(has_frames));
-        let objects = !has_frames || terms.is_some_and(|terms| terms.compression == Some(Compression::Off));
+    pub(super) fn meet(&mut self, terms: Option<LineTerms>) {
+        let objects = terms.is_some_and(|terms| terms.compression == Some(Compression::Off));
         self.compression = if objects { Compression::Off } else { Compression::Auto };
     }
 
@@ -134,12 +130,10 @@ impl Line {
         }
     }
 
-    fn put(&self, frame: Frame, out: &mut Output) {
-        if self.has_frames {
-            let (head, data) = frame.encode();
-            out.push(head.into());
-            out.push(data);
-        }
+    fn put(frame: Frame, out: &mut Output) {
+        let (head, data) = frame.encode();
+        out.push(head.into());
+        out.push(data);
     }
 
     /// Moves the AMQP frames of `plain` to the output, with the line frames that are due.
@@ -152,34 +146,34 @@ impl Line {
             self.totals.sent_bytes += plain;
             self.is_started = is_open;
             if is_open && self.window.probe(self.now) {
-                self.put(Frame::Mark, out);
+                Self::put(Frame::Mark, out);
             }
             return Ok(());
         }
         while self.marks > 0 {
             let count = u16::try_from(self.marks).unwrap_or(u16::MAX);
             self.marks -= u64::from(count);
-            self.put(Frame::Echo(count), out);
+            Self::put(Frame::Echo(count), out);
         }
         let is_traffic = plain > FRAME_HEADER_LEN as u64;
         if is_traffic {
             self.has_news = true;
             self.decide_on_compression();
             if self.window.probe(self.now) {
-                self.put(Frame::Mark, out);
+                Self::put(Frame::Mark, out);
             }
         }
         if is_traffic && self.is_compressing {
             while !self.plain.is_empty() {
                 let frame = self.streams.compress(&mut self.plain)?;
-                self.put(frame, out);
+                Self::put(frame, out);
             }
             let ratio = (plain * ONE / (out.len() - start) as u64).clamp(ONE, MOST_RATIO);
             self.ratio = ratio.min(ratio.midpoint(self.ratio) + 1);
         }
         out.append(&mut self.plain);
         if plain > 0 && self.window.note_sent(self.now, (out.len() - start) as u64) {
-            self.put(Frame::Mark, out);
+            Self::put(Frame::Mark, out);
         }
         self.totals.sent_bytes += (out.len() - start) as u64;
         Ok(())
@@ -188,9 +182,7 @@ impl Line {
     /// A report without its flows, if the engine needs one. So many bytes of messages were written since the last.
     fn report(&mut self, written: u64) -> Option<LineReport> {
         let window = &self.window;
-        // The socket of an older peer takes a whole window at once.
-        let ahead = if self.has_frames { window.size() * self.ratio / ONE } else { window.size() / 2 }
-            .min(MOST_AHEAD);
+        let ahead = (window.size() * self.ratio / ONE).min(MOST_AHEAD);
         let (last, last_at) = &self.reported;
         let is_due = written >= last.ahead / 4
             || window.is_full() != last.view.is_full
@@ -200,17 +192,16 @@ impl Line {
         }
         let view = LineView {
             bytes_per_second: window.rate(),
-            round_trip_ms: window.round_trip().filter(|_| self.has_frames),
+            round_trip_ms: window.round_trip(),
             window_bytes: window.size(),
             is_full: window.is_full(),
             is_compressing: self.is_compressing,
             max_bytes_per_second: window.bandwidth(),
             ..self.totals
         };
-        let (is_full, sends_ahead) = (view.is_full || !self.has_frames, self.has_frames);
-        let report = LineReport { written: Vec::new(), ahead, is_full, sends_ahead, view };
+        let report = LineReport { written: Vec::new(), ahead, is_full: view.is_full, view };
         // The first report comes before the first echo.
-        self.has_news = self.has_frames && view.round_trip_ms.is_none() && last.ahead == 0;
+        self.has_news = view.round_trip_ms.is_none() && last.ahead == 0;
         self.reported = (report.clone(), self.now);
         Some(report)
     }
@@ -219,9 +210,6 @@ impl Line {
 impl Adapter {
     /// The output of a link: control messages and answers at once, and as many messages as the window takes.
     pub(crate) fn link_output(&mut self, out: &mut Output, commands: &mut Vec<Command>) {
-        let Some(peer) = &mut self.peer else { return };
-        let line = &mut peer.line;
-        while !line.has_frames && out.is_empty() && line.window.note_echo(line.now) {}
         self.write_waiting(commands);
         let Some(peer) = &mut self.peer else { return };
         let line = &mut peer.line;

@@ -44,7 +44,7 @@ use postroad_model::definition::LinkSettings;
 use postroad_model::id::BrokerId;
 use postroad_model::name::shorten;
 use postroad_model::refusal::{Code, Refusal};
-use postroad_model::transit::{Hello, LinkRole};
+use postroad_model::transit::Hello;
 use scheduler::{Outflows, PeerLimits};
 use std::sync::Arc;
 
@@ -172,14 +172,9 @@ impl Adapter {
 
     fn meet(&mut self, open: &Open, hello: Hello, call: Option<Call>, commands: &mut Vec<Command>) {
         if let Some(peer) = &mut self.peer {
-            let version = handshake::version(open);
             peer.id = Some(hello.id);
-            peer.line.meet(version >= 3, hello.line);
-            peer.outflows.peer = PeerLimits {
-                reads_short_form: version >= 2,
-                reads_long_annotations: hello.role != LinkRole::Unannounced,
-                partial_bytes: handshake::partial_bytes(open),
-            };
+            peer.line.meet(hello.line);
+            peer.outflows.peer = PeerLimits { partial_bytes: handshake::partial_bytes(open) };
         }
         self.amqp.allow_extension_frames();
         self.stage = Stage::Known;

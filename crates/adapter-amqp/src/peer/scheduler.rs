@@ -3,7 +3,7 @@
 //! Control messages, credit and confirmations never wait here. The engine gives each flow only about its share of one window, so
 //! the backlog stays in the queues, where it can still expire, be overtaken or take another route.
 
-use super::carried::{Counters, Latest, MAX_ANNOTATIONS, MAX_LONG_ANNOTATIONS, MAX_SHORT_PATH, Tag};
+use super::carried::{Counters, Latest, MAX_LONG_ANNOTATIONS, Tag};
 use super::frames::{Content, Frame, MAX_DATA, PartOf};
 use super::line::Line;
 use super::partials::{LARGE, Offer};
@@ -99,13 +99,9 @@ struct Account {
     unreported: (Vec<LinkId>, u64),
 }
 
-/// The abilities of the peer.
+/// The limits of the peer.
 #[derive(Debug, Default)]
 pub(super) struct PeerLimits {
-    /// It reads messages whose annotation is left out.
-    pub(super) reads_short_form: bool,
-    /// It reads annotations above [`MAX_ANNOTATIONS`].
-    pub(super) reads_long_annotations: bool,
     /// The bytes of large messages that may be incomplete there. One message may always be.
     pub(super) partial_bytes: u64,
 }
@@ -145,26 +141,16 @@ impl Outflow {
     /// Writes the header and the annotation of a message. Returns the delivery, and whether the peer takes it.
     fn write_front(
         &mut self,
-        transfer: &mut Transfer,
+        transfer: &Transfer,
         parts: Option<u64>,
-        peer: &PeerLimits,
         front: &mut Vec<u8>,
     ) -> (Delivery, bool) {
-        if !peer.reads_short_form {
-            self.latest = Latest::default();
-        }
-        let most = if peer.reads_long_annotations {
-            MAX_LONG_ANNOTATIONS
-        } else {
-            // Such a neighbour relays only the end of a path, so the marks that matter most stand there.
-            transfer.carried.provenance.keep_last(MAX_SHORT_PATH);
-            MAX_ANNOTATIONS
-        };
         front.clear();
         let mut tag = self.latest.write_front(transfer, front);
         tag.parts = parts;
         let size = (front.len() + transfer.message.len()) as u64;
-        let fits = front.len() <= most && (self.max_message_size == 0 || size <= self.max_message_size);
+        let fits = front.len() <= MAX_LONG_ANNOTATIONS
+            && (self.max_message_size == 0 || size <= self.max_message_size);
         (Delivery { tag: tag.write(), ..Delivery::default() }, fits)
     }
 
@@ -174,19 +160,12 @@ impl Outflow {
         link: LinkId,
         transfer: &mut Transfer,
         body: Body,
-        peer: &PeerLimits,
         writer: &mut Writer<'_>,
     ) -> Result<bool, ApiMisuse> {
         let parts = matches!(body, Body::Parts).then_some(transfer.event);
         let mut counters = self.counters;
-        if writer.line.has_frames {
-            counters.subtract(&mut transfer.number, &mut transfer.carried);
-        } else {
-            // Release 0.6 takes the first entry for the source of a join, and would spread its events over advertised queues.
-            transfer.carried.provenance.remove_order_stamp();
-            transfer.carried.provenance.set_barrier(None);
-        }
-        let (head, fits) = self.write_front(transfer, parts, peer, writer.scratch);
+        counters.subtract(&mut transfer.number, &mut transfer.carried);
+        let (head, fits) = self.write_front(transfer, parts, writer.scratch);
         if !fits {
             // The neighbour does not see its annotation.
             self.latest = Latest::default();
@@ -197,7 +176,6 @@ impl Outflow {
         self.counters = counters;
         let bytes = transfer.message.bytes();
         let from = if matches!(body, Body::Whole) { 0 } else { bytes.len() };
-        let head = Delivery { more: matches!(body, Body::Follows), ..head };
         writer.amqp.send_stored(link, &head, writer.scratch, (bytes, from))?;
         writer.line.unpolled += (writer.scratch.len() + bytes.len() - from + FRAME_BYTES) as u64;
         Ok(true)
@@ -213,8 +191,6 @@ enum Body {
     Whole,
     /// They went before it, in line frames.
     Parts,
-    /// They follow in further transfer frames. That is for peers before version 3.
-    Follows,
 }
 
 impl Writer<'_> {
@@ -250,24 +226,17 @@ impl Writer<'_> {
         if !std::mem::replace(&mut upload.is_begun, true) {
             account.at_peer += upload.weight();
             account.uploading += upload.weight();
-            if self.line.has_frames {
-                let content = *upload.content.insert(Content::of(&upload.bytes));
-                let kept =
-                    offers.extract_if(.., |offer| offer.event == event).find(|it| it.content == content);
-                let offset = kept.map_or(0, |offer| offer.received);
-                upload.written = usize::try_from(offset).unwrap_or(0);
-                self.put(link, event, |of| Frame::Begin { of, content, offset })?;
-            }
+            let content = *upload.content.insert(Content::of(&upload.bytes));
+            let kept = offers.extract_if(.., |offer| offer.event == event).find(|it| it.content == content);
+            let offset = kept.map_or(0, |offer| offer.received);
+            upload.written = usize::try_from(offset).unwrap_or(0);
+            self.put(link, event, |of| Frame::Begin { of, content, offset })?;
         }
         let slice = usize::try_from(self.line.slice()).unwrap_or(usize::MAX);
         let mut data = upload.bytes.slice(upload.written..upload.bytes.len().min(upload.written + slice));
         upload.written += data.len();
         account.unwritten -= (upload.written - before) as u64;
         account.uploading -= if upload.is_done() { upload.weight() } else { 0 };
-        if !self.line.has_frames {
-            self.line.unpolled += data.len() as u64;
-            self.amqp.send_more(link, &[std::mem::take(&mut data)], !upload.is_done())?;
-        }
         while !data.is_empty() {
             let data = data.split_to(data.len().min(MAX_DATA));
             self.put(link, event, |of| Frame::Part { of, data })?;
@@ -411,7 +380,7 @@ impl Outflows {
             && flow.ahead.is_empty()
             && flow.delivered < flow.credit;
         if is_next && len <= writer.line.slice() && writer.line.has_room() {
-            flow.deliver(link, &mut transfer, Body::Whole, &self.peer, writer)?;
+            flow.deliver(link, &mut transfer, Body::Whole, writer)?;
             flow.delivered += 1;
             self.account.note_written(link, flow, len);
             return Ok(());
@@ -512,7 +481,7 @@ impl Outflows {
             let has_expired = transfer.ttl_ms.is_some_and(|ms| ms <= waited);
             // The peer takes 0 for no limit.
             transfer.ttl_ms = transfer.ttl_ms.map(|ms| ms.saturating_sub(waited).max(1));
-            let step = if has_expired && flow.upload.is_some() && writer.line.has_frames {
+            let step = if has_expired && flow.upload.is_some() {
                 flow.give_up(link, &transfer, &mut self.account, writer)
             } else {
                 flow.advance(link, &mut transfer, (&self.peer, &mut self.account), writer)
@@ -592,10 +561,8 @@ impl Outflow {
             if is_sliced && account.uploading > 0 && !peer.has_memory(account.at_peer, upload.weight()) {
                 return Ok(Step::Blocked);
             }
-            let body = if is_sliced { Body::Follows } else { Body::Whole };
-            let has_parts = is_sliced && writer.line.has_frames;
-            let goes_on = has_parts || self.deliver(link, transfer, body, peer, writer)? && is_sliced;
-            if !goes_on {
+            if !is_sliced {
+                self.deliver(link, transfer, Body::Whole, writer)?;
                 account.unwritten -= len;
                 account.note_written(link, self, len);
                 return Ok(Step::Done);
@@ -609,7 +576,7 @@ impl Outflow {
         if !self.upload.as_ref().is_some_and(Upload::is_done) {
             return Ok(Step::Part);
         }
-        if writer.line.has_frames && !self.deliver(link, transfer, Body::Parts, peer, writer)? {
+        if !self.deliver(link, transfer, Body::Parts, writer)? {
             writer.put(link, event, Frame::Cancel)?;
         }
         self.upload.take().inspect(|upload| account.release(upload));

@@ -9,8 +9,6 @@ use std::collections::VecDeque;
 /// The window of a new connection, and the smallest one.
 const FIRST: u64 = 8 << 10;
 const LEAST: u64 = 4 << 10;
-/// The smallest window to a peer that echoes nothing. There a mark counts as answered once the socket has taken it.
-const LEAST_WITHOUT_ECHO: u64 = 2 << 20;
 const MOST: u64 = 64 << 20;
 /// The window covers one and a half round trips, and this time in which either broker is busy otherwise.
 const SLACK_MS: u64 = 60;
@@ -46,7 +44,6 @@ struct Mark {
 #[derive(Debug)]
 pub(super) struct Window {
     size: u64,
-    least: u64,
     sent: u64,
     /// The bytes that were sent before the latest mark.
     marked: u64,
@@ -67,11 +64,9 @@ pub(super) struct Window {
 }
 
 impl Window {
-    pub(super) fn new(has_echo: bool) -> Self {
-        let least = if has_echo { LEAST } else { LEAST_WITHOUT_ECHO };
+    pub(super) fn new() -> Self {
         Self {
-            size: FIRST.max(least),
-            least,
+            size: FIRST,
             sent: 0,
             marked: 0,
             marks: VecDeque::new(),
@@ -223,7 +218,7 @@ impl Window {
         let wanted = self.rate().saturating_mul(round_trip * 3 / 2 + SLACK_MS) / 1_000;
         // It doubles in a round trip at most, so a shaper's allowance for bursts can't inflate it.
         let size = wanted.min(self.size + arrived);
-        self.size = if was_limit { size } else { size.max(self.size) }.clamp(self.least, MOST);
+        self.size = if was_limit { size } else { size.max(self.size) }.clamp(LEAST, MOST);
         true
     }
 }
@@ -243,7 +238,7 @@ mod tests {
 
     impl Path {
         fn new() -> Self {
-            Self { window: Window::new(true), now: 0, busy_until: 0, echoes: VecDeque::new() }
+            Self { window: Window::new(), now: 0, busy_until: 0, echoes: VecDeque::new() }
         }
 
         /// Runs for 20 s, and then measures 40 s: the share of `rate` in per cent, and the longest wait in the router.

@@ -477,7 +477,7 @@ fn another_amqp_broker_and_another_version_are_reported_clearly() {
     let newer = OpenReply { properties, offered_capabilities, ..OpenReply::default() };
     assert_eq!(
         answered_by(newer, "new"),
-        "broker 'new' supports link protocol versions 9 to 9, but this broker supports 1 to 3: upgrade the older broker"
+        "broker 'new' requires link protocol version 9, but this broker supports 3: upgrade this broker"
     );
 }
 

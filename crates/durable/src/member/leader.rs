@@ -6,9 +6,6 @@ use bytes::Bytes;
 use postroad_cluster::{Fault, Group, MemberId, Packet, Sites, TooOld, Unchanged};
 use postroad_engine::{ConnId, Engine};
 
-/// The level of the first release with sites.
-pub const SITES_LEVEL: u8 = 3;
-
 impl<R> DurableEngine<R> {
     /// Does what the group wants, and hears from it what is safe. Does nothing for a broker of its own.
     pub(crate) fn follow_group(&mut self) -> Result<(), DurableError> {
@@ -34,21 +31,6 @@ impl<R> DurableEngine<R> {
         Ok(())
     }
 
-    /// Records a higher level if one is due, and all members read it.
-    pub(crate) fn raise_level(&mut self) {
-        if self.engine().level() >= crate::LEVEL {
-            return;
-        }
-        // A member that does not answer may have been downgraded.
-        let readable = self.group().map(|group| group.common_level().unwrap_or(0));
-        self.engine.each(|engine| {
-            if let Some(readable) = readable {
-                engine.set_readable_level(readable);
-            }
-            engine.raise_level();
-        });
-    }
-
     /// Refuses messages while fewer than `least` members vote. Call it again when the members change.
     pub fn require_voters(&mut self, least: u8) {
         let voters = self.group().map_or(1, |group| group.members().voters.len());
@@ -64,10 +46,6 @@ impl<R> DurableEngine<R> {
 
     /// As [`Group::set_sites`].
     pub fn set_sites(&mut self, sites: Sites) {
-        // A forced switch can't raise the level any more.
-        if !sites.of.is_empty() && self.engine().level() < SITES_LEVEL {
-            self.engine.each(|engine| engine.want_level(SITES_LEVEL));
-        }
         if let Some(replica) = &mut self.replica {
             replica.group.set_sites(sites);
         }
@@ -78,9 +56,6 @@ impl<R> DurableEngine<R> {
     /// # Errors
     /// [`Unchanged`] with the reason.
     pub fn switch_to(&mut self, site: &str, asked: u64) -> Result<(), Unchanged> {
-        if self.engine().level() < SITES_LEVEL {
-            return Err(Unchanged::NotUpgraded);
-        }
         self.replica.as_mut().ok_or(Unchanged::Busy)?.group.switch_to(site, asked)
     }
 

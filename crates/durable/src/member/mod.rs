@@ -22,7 +22,6 @@ mod transfer;
 pub use crate::log::retention::RetentionLimits;
 pub use follower::Follower;
 pub use frames::Identity;
-pub use leader::SITES_LEVEL;
 pub use state::{StateCopy, StateError, StateWriter};
 pub use stored::StoredEntries;
 pub use takeover::{Leftovers, Succession};

@@ -39,7 +39,7 @@ struct Broker {
 
 fn setup(checkpoint_every: u64, segment_size: u64) -> Setup {
     Setup {
-        broker: BrokerSettings { name: "b".into(), ..BrokerSettings::newest() },
+        broker: BrokerSettings { name: "b".into(), ..BrokerSettings::default() },
         // A piece of a checkpoint may be larger than a megabyte by one message.
         journal: Options { max_payload: 2 << 20, segment_size, ..Options::small() },
         checkpoint_every,

@@ -20,8 +20,6 @@ use std::ops::Bound;
 pub(crate) const TOKEN_USER: &str = "oauth:";
 /// The prefix of the users of a directory. Their names are in lower case.
 pub(super) const DIRECTORY_USER: &str = "ldap:";
-/// Cluster members below this level would take a token's principal for another user.
-pub(crate) const PRINCIPAL_LEVEL: u8 = 3;
 const DAY_MS: u64 = 24 * 3_600_000;
 /// A user who has nothing at this broker is forgotten so long after its last login. No login of the console lasts that long.
 const KEPT_MS: u64 = 7 * DAY_MS;
@@ -142,7 +140,7 @@ impl Broker {
         let is_outdated =
             known.get(user).is_some_and(|it| it.groups != groups && (1..=it.issued).contains(&issued));
         let mut principal = user.to_owned();
-        if user.starts_with(TOKEN_USER) && state.level >= PRINCIPAL_LEVEL {
+        if user.starts_with(TOKEN_USER) {
             let digest = digest(&groups.iter().map(String::as_bytes).collect::<Vec<_>>());
             principal = format!("{user}{PRINCIPAL_SEPARATOR}{digest:x}");
             // After a collision, or a change of `admin_groups`, the digest may stand for other groups.
@@ -192,10 +190,6 @@ impl Broker {
         }
         let issued = same.map_or(issued, |same| same.issued);
         let record = record_of(user, Some(Known { groups, at: now, issued }));
-        if record.level() > state.level {
-            let text = "a member of this cluster does not support LDAP or OAuth: upgrade all members first";
-            return Err(Refusal::new(Code::NotSupported, user, text));
-        }
         self.storage.record(record, true);
         let is_connected = || self.clients.conns_of(user).any(|conn| conn.client.user == user);
         if has_other_groups && (!user.starts_with(TOKEN_USER) || is_connected()) {

@@ -112,9 +112,8 @@ impl Storage {
     fn write_requests(&mut self) {
         for key in self.state.access.requests.unwritten.take() {
             let is_kept = self.state.access.requests.kept.0[0].contains_key(key.as_str());
-            let record = Record::MayAnswer { key };
-            if !is_kept && !self.state.runtime.disk.is_full && record.level() <= self.state.level {
-                self.record(record, true);
+            if !is_kept && !self.state.runtime.disk.is_full {
+                self.record(Record::MayAnswer { key }, true);
                 self.work.end_long_step();
             }
         }

@@ -4,7 +4,6 @@
 
 use crate::state::State;
 use crate::store::Store;
-use postroad_model::compatibility::Behaviour;
 use postroad_model::definition::{PolicySettings, PolicyTarget};
 use postroad_model::inherit::Inherits;
 use postroad_model::settings::ChannelSettings;
@@ -68,7 +67,6 @@ impl Switch {
         };
         let is_off_by_default = || {
             state.settings.defaults.switched_off.iter().any(|it| it == self.setting())
-                && state.compatibility.has(Behaviour::InheritedOff)
                 && !self.is_on_by_rule(state, &store.name)
         };
         is_off_by_rule || self.is_own_off(&channel.settings) || is_off_by_policy() || is_off_by_default()

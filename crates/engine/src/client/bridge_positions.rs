@@ -26,28 +26,23 @@ impl BridgePositions {
         }
     }
 
-    /// The records for a checkpoint at this level.
-    pub(crate) fn visit(&self, level: u8, visit: &mut dyn FnMut(Record)) {
+    /// The records for a checkpoint.
+    pub(crate) fn visit(&self, visit: &mut dyn FnMut(Record)) {
         for (bridge, rules) in &self.0 {
             for (key, position) in rules {
-                let record = Record::BridgePosition {
+                visit(Record::BridgePosition {
                     bridge: bridge.clone(),
                     key: key.clone(),
                     position: Some(*position),
-                };
-                if record.level() <= level {
-                    visit(record);
-                }
+                });
             }
         }
     }
 }
 
-/// Stores or removes a position. It stays in memory while a cluster member could not read the record.
+/// Stores or removes a position.
 pub(crate) fn store(storage: &mut Storage, bridge: &str, key: String, position: Option<FetchPosition>) {
-    let record = Record::BridgePosition { bridge: bridge.to_owned(), key, position };
-    let durable = record.level() <= storage.state.level;
-    storage.record(record, durable);
+    storage.record(Record::BridgePosition { bridge: bridge.to_owned(), key, position }, true);
 }
 
 /// Gives a new rule the earliest position of the rules that it replaces, so that it skips no message.

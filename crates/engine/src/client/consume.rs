@@ -18,9 +18,8 @@ use crate::store::temporary::Maker;
 use crate::topic::settings;
 use crate::topic::subscribe::reader_of;
 use crate::trigger;
-use crate::{federation, topic};
+use crate::{federation, topic, upgrade};
 use postroad_model::address::{Address, Kind};
-use postroad_model::compatibility::Behaviour;
 use postroad_model::definition::Right;
 use postroad_model::id::{ObjectKey, StoreKey};
 use postroad_model::ineffective::{NO_LOCAL, UNSEEN, of_identifier};
@@ -139,7 +138,7 @@ impl Broker {
     ) -> Result<(ConsumerKey, Resolved), Refusal> {
         // One that was refused may have sent this before it knew.
         self.clients.open(conn)?;
-        let selector = self.selector_of(spec)?;
+        let selector = self.selector_of(conn, spec)?;
         self.check_budget(conn, selector.as_ref())?;
         if let (Some(selector), Some(conn)) = (&selector, self.clients.conns.get(&conn)) {
             selector.count_in(&[&self.storage.state.runtime.selectors, &conn.selectors]);
@@ -222,30 +221,24 @@ impl Broker {
         conn.warn_of(unseen.chain((spec.no_local && gets_own).then_some(NO_LOCAL)));
     }
 
-    /// The selector of a consumer. That of a durable subscription or a named object is stored.
-    pub(super) fn selector_of(&self, spec: &ConsumerSpec) -> Result<Option<Selector>, Refusal> {
-        let names_object =
-            matches!(&spec.source, ConsumerSource::Address(address) if address.object.is_some());
-        let selector = if spec.durable.is_some() || names_object {
-            self.storage.state.storable_selector(spec.selector.as_deref())?
-        } else {
-            parse_selector(spec.selector.as_deref())?
-        };
-        let unseen = selector.iter().flat_map(Selector::identifiers).find(|name| UNSEEN.contains(&&**name));
-        match unseen.filter(|_| self.storage.state.compatibility.has(Behaviour::UnseenIdentifiers)) {
+    /// The selector of a consumer.
+    pub(super) fn selector_of(&self, conn: ConnId, spec: &ConsumerSpec) -> Result<Option<Selector>, Refusal> {
+        let Some(selector) = parse_selector(spec.selector.as_deref())? else { return Ok(None) };
+        let unseen = selector.identifiers().find(|name| UNSEEN.contains(&&**name));
+        match unseen.filter(|_| !upgrade::is_stored_selector(self, conn, spec, &selector)) {
             Some(name) => {
                 let text =
                     format!("{name} can't be used in a selector: use a message property set by the sender");
                 Err(Refusal::new(Code::FilterSyntax, &*name, text))
             }
-            None => Ok(selector),
+            None => Ok(Some(selector)),
         }
     }
 
     /// Makes the durable subscription of a consumer that attaches later.
     pub(crate) fn make_subscription(&mut self, conn: ConnId, spec: &ConsumerSpec) -> Result<(), Refusal> {
         let ConsumerSource::Address(address) = &spec.source else { return Ok(()) };
-        let selector = self.selector_of(spec)?;
+        let selector = self.selector_of(conn, spec)?;
         match self.source_at(conn, address, spec)? {
             (_, _, Some(filter)) => {
                 topic::subscribe::subscription_to(self, conn, &filter, spec, selector.as_ref()).map(drop)

@@ -3,7 +3,6 @@
 use crate::broker::Broker;
 use crate::command::{ConnId, ConsumerSpec};
 use postroad_model::address::{Address, Kind};
-use postroad_model::compatibility::Behaviour;
 use postroad_record::Owner;
 
 /// `CHANNEL::NAME`, if the consumer names a durable subscription that it does not have, and the channel has an object of that name.
@@ -23,10 +22,7 @@ pub(super) fn address_of_object(
     let is_global = spec.sharing.as_ref().is_some_and(|sharing| sharing.global);
     let owner = if is_global { Owner::Global } else { Owner::Client(conn.client.id.clone()) };
     // An existing subscription keeps its backlog. A named object can't leave out its consumer's publications.
-    if !spec.no_local
-        && state.compatibility.has(Behaviour::DurableFindsObject)
-        && state.find_durable(&owner, name).is_none()
-    {
+    if !spec.no_local && state.find_durable(&owner, name).is_none() {
         return Some(Address { object: Some(name.clone()), ..address.clone() });
     }
     if conn.warnings.is_first("subscription hides a named object") {
@@ -35,7 +31,7 @@ pub(super) fn address_of_object(
             channel = %address.name,
             subscription = %name,
             "a durable subscription has the same name as a named object, but does not receive its events: consume from CHANNEL::NAME, \
-             or set compatibility = \"0.4\" and delete the subscription"
+             or delete the subscription"
         );
     }
     None

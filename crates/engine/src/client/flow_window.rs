@@ -122,7 +122,8 @@ pub(crate) struct LineShare {
     /// The unwritten bytes of all flows together.
     pub(crate) ahead: u64,
     pub(crate) is_full: bool,
-    pub(crate) sends_ahead: bool,
+    /// Whether the adapter has reported. That of a link to ActiveMQ never does.
+    pub(crate) is_measured: bool,
     /// Milliseconds; 0 if unknown.
     pub(crate) round_trip: u64,
     /// The flows that have unwritten bytes.
@@ -133,13 +134,13 @@ pub(crate) struct LineShare {
 
 impl Default for LineShare {
     fn default() -> Self {
-        Self { ahead: FIRST_AHEAD, is_full: true, sends_ahead: false, round_trip: 0, busy: 0, queued: 0 }
+        Self { ahead: FIRST_AHEAD, is_full: true, is_measured: false, round_trip: 0, busy: 0, queued: 0 }
     }
 }
 
 impl LineShare {
     pub(crate) fn update(&mut self, report: &LineReport) {
-        (self.ahead, self.is_full, self.sends_ahead) = (report.ahead, report.is_full, report.sends_ahead);
+        (self.ahead, self.is_full, self.is_measured) = (report.ahead, report.is_full, true);
         self.round_trip = report.view.round_trip_ms.unwrap_or(0);
     }
 

@@ -5,7 +5,6 @@ use crate::command::ConnId;
 use crate::state::State;
 use crate::store::Store;
 use postroad_model::address::{Address, Kind};
-use postroad_model::compatibility::Behaviour;
 use postroad_record::MadeBy;
 use std::borrow::Cow;
 
@@ -28,7 +27,6 @@ impl State {
     /// The address that an operator means who sends a message.
     pub(crate) fn operators_address(&self, address: Address) -> Address {
         let channel = self.channel_without_slash(&address);
-        let channel = channel.filter(|_| self.compatibility.has(Behaviour::LeadingSlash));
         channel.or_else(|| self.queue_with_at_sign(&address)).unwrap_or(address)
     }
 
@@ -51,8 +49,7 @@ impl State {
         let is_defined = |store: &Store| {
             matches!(store.made_by, MadeBy::Configuration | MadeBy::Operator) && !store.is_transmission()
         };
-        let is_meant = self.compatibility.has(Behaviour::LeadingSlash)
-            && !self.queues.contains_key(written)
+        let is_meant = !self.queues.contains_key(written)
             && !self.has_definition(written)
             && self.queues.get(name).is_some_and(|key| is_defined(&self.stores[*key]));
         if is_meant { name } else { written }

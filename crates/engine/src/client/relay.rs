@@ -7,7 +7,6 @@ use crate::command::ConnId;
 use crate::federation;
 use crate::topic::settings;
 use postroad_model::address::{Address, Kind, Options};
-use postroad_model::compatibility::Behaviour;
 use postroad_model::definition::Right;
 use postroad_model::message::Incoming;
 use postroad_model::name::shorten;
@@ -50,10 +49,7 @@ impl Broker {
             return Ok((self.place_literal(conn, topic)?, Options::default()));
         }
         let mut address = relay_address(message)?;
-        if message.may_mean_topic
-            && self.storage.state.compatibility.has(Behaviour::StompBareTopics)
-            && self.is_only_a_topic(&address)
-        {
+        if message.may_mean_topic && self.is_only_a_topic(&address) {
             address.kind = Some(Kind::Topic);
         }
         self.check_address(conn, &address, Right::Send)?;

@@ -10,7 +10,6 @@ use crate::client::consumer::Source;
 use crate::client::redelivery::Return;
 use crate::command::{ConsumerKey, Settlement};
 use crate::store::event_log::Hold;
-use postroad_model::compatibility::Behaviour;
 use postroad_model::id::EventId;
 use postroad_record::{Place, Record};
 
@@ -49,7 +48,7 @@ fn applies(broker: &Broker, key: ConsumerKey) -> bool {
 fn modified_counts(broker: &Broker, key: ConsumerKey) -> bool {
     // Every release of the MQI library returns unread messages with this outcome. Its consumers have `fails_if_paused` (AM-22).
     let is_mqi = broker.clients.consumers[key].fails_if_paused;
-    broker.storage.state.compatibility.has(Behaviour::ModifiedCounts) && !is_mqi && applies(broker, key)
+    !is_mqi && applies(broker, key)
 }
 
 #[cold]

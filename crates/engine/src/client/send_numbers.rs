@@ -96,9 +96,8 @@ impl Storage {
             Some(run) if sequence == run.last + 1 => run.first,
             _ => sequence,
         };
-        let record = Record::SendsTaken { producer, first, last: sequence };
-        if self.work.step_under_way() > Step(0) && record.level() <= self.state.level {
-            self.record(record, true);
+        if self.work.step_under_way() > Step(0) {
+            self.record(Record::SendsTaken { producer, first, last: sequence }, true);
         }
     }
 }

@@ -1,20 +1,15 @@
-//! The start and the orderly stop of a broker, its compatibility value and its record level.
+//! The start and the orderly stop of a broker.
 
 use crate::engine::Engine;
 use crate::manage::rules::Rules;
-use crate::state::State;
 use crate::state::draft::Snapshot;
-use crate::state::level::readable_by;
 use crate::state::members::Miscount;
-use crate::store::Store;
-use crate::store::role::HELD_QUEUE;
 use crate::topic::virtual_topic;
+use crate::upgrade::{self, Migration};
 use crate::{federation, topic};
-use postroad_model::compatibility::{Compatibility, Scope};
 use postroad_model::id::{StoreKey, WallMs};
-use postroad_model::settings::{BrokerSettings, PublisherDedupe};
-use postroad_record::{MadeBy, Record};
-use std::ops::Bound;
+use postroad_model::settings::BrokerSettings;
+use postroad_record::Record;
 
 impl Engine {
     /// The settings that a start brings; call it before the first command.
@@ -39,17 +34,7 @@ impl Engine {
     /// Makes what every broker has: its id and its dead-letter queue (DLQ-1). Call it once, after
     /// [`Engine::recovered`], with the time of this start; its records are a step.
     pub fn bootstrap(&mut self, started: WallMs) {
-        self.bootstrap_at(started, postroad_record::LEVEL);
-    }
-
-    /// The same for a journal whose readers all know the records up to the level `readable`.
-    pub fn bootstrap_at(&mut self, started: WallMs, readable: u8) {
-        self.storage().adopt_compatibility();
-        self.set_readable_level(readable);
-        let level = self.state().due_level();
-        if level > self.level() {
-            self.storage().record_level(level);
-        }
+        upgrade::begin(self.storage(), started);
         if self.state().broker_id == [0; 16] {
             let id = self.storage().work.new_uid().0;
             self.storage().record(Record::BrokerCreated { id }, true);
@@ -72,6 +57,15 @@ impl Engine {
         self.storage().work.commit();
     }
 
+    /// Migrates data that was stored by the rules of an earlier release, and returns the objects that this affects. Call it after
+    /// [`Engine::bootstrap`] and the configuration file, before clients and links connect. `has_activemq_dialect` says whether a
+    /// listener for AMQP or STOMP has that dialect.
+    pub fn migrate(&mut self, has_activemq_dialect: bool) -> Vec<Migration> {
+        let affected = upgrade::finish(&mut self.broker, has_activemq_dialect);
+        self.storage().work.commit();
+        affected
+    }
+
     /// Prepares an orderly stop, which the next start takes for a proof that no event was numbered since: stores whose
     /// identity this start did not prove, and that nobody published to, get a new one now (DUP-3). Its records are a step.
     pub fn prepare_stop(&mut self) {
@@ -86,107 +80,10 @@ impl Engine {
 }
 
 impl Engine {
-    /// The value at which this broker runs. It is fixed by [`Engine::bootstrap`].
-    #[must_use]
-    pub const fn compatibility(&self) -> Compatibility {
-        self.state().compatibility
-    }
-
-    /// The value for this data if the configuration names none.
-    #[must_use]
-    pub fn default_compatibility(&self) -> Compatibility {
-        self.state().default_compatibility()
-    }
-
-    /// The names of the links in a scope.
-    #[must_use]
-    pub fn links_in(&self, scope: Scope) -> Vec<String> {
-        if scope == Scope::LinksWithInclude {
-            self.state().federation.links_with_include()
-        } else {
-            Vec::new()
-        }
-    }
-
-    /// The names of the queues in a scope. Exclusive queues come first: for the others, it depends on the messages.
-    #[must_use]
-    pub fn queues_in(&self, scope: Scope) -> Vec<String> {
-        let state = self.state();
-        let mut found = Vec::new();
-        for store in state.all_stores().filter(|store| !store.deleted) {
-            let Some(queue) = store.queue() else { continue };
-            let is_in_scope = match scope {
-                Scope::SharedQueues => is_shared(state, &store),
-                Scope::SharedDedupingQueues => {
-                    store.publisher_dedupe() == PublisherDedupe::MessageId && is_shared(state, &store)
-                }
-                Scope::TransmissionQueues => {
-                    store.is_transmission() && store.made_by == MadeBy::Broker && store.role().is_ordinary()
-                }
-                Scope::CommandQueues => queue.settings.stream,
-                Scope::LinksWithInclude | Scope::Listeners(_) | Scope::AllListeners | Scope::CommandLine => {
-                    false
-                }
-            };
-            if is_in_scope {
-                found.push((!queue.settings.exclusive, store.name.to_string()));
-            }
-        }
-        found.sort();
-        found.into_iter().map(|(_, name)| name).collect()
-    }
-}
-
-/// Whether a link lets the messages of an application's queue cross.
-fn is_shared(state: &State, store: &Store) -> bool {
-    store.is_public_queue()
-        && store.made_by != MadeBy::Broker
-        && !store.role().is_subscription()
-        && state.federation.lets_queue_cross(&store.name)
-}
-
-impl Engine {
     /// The level of the data: see [`Record::level`](postroad_record::Record::level).
     #[must_use]
     pub const fn level(&self) -> u8 {
         self.state().level
-    }
-
-    /// The oldest release that reads the level of the data, and delivers all of its messages.
-    #[must_use]
-    pub fn oldest_release(&self) -> Compatibility {
-        let mut behind = self.state().queues.range::<str, _>((Bound::Included(HELD_QUEUE), Bound::Unbounded));
-        let has_held = behind.next().is_some_and(|(name, _)| name.starts_with(HELD_QUEUE));
-        let reads = |release: &Compatibility| {
-            readable_by(*release) >= self.level() && (!has_held || *release >= Compatibility::V0_7)
-        };
-        Compatibility::ALL.into_iter().find(reads).unwrap_or(Compatibility::NEWEST)
-    }
-
-    /// Sets the highest level that every binary with this journal reads.
-    pub fn set_readable_level(&mut self, readable: u8) {
-        self.storage().state.runtime.next_level.readable = readable;
-    }
-
-    /// As [`State::want_level`], and raises the level now if that is possible.
-    pub fn want_level(&mut self, level: u8) {
-        self.state().want_level(level);
-        self.raise_level();
-    }
-
-    /// Raises the level if that is due, in a step of its own; whether it did. A level never falls.
-    pub fn raise_level(&mut self) -> bool {
-        let level = self.state().due_level();
-        if level <= self.level() {
-            return false;
-        }
-        self.storage().record_level(level);
-        crate::topic::virtual_topic::review::note_all(self.storage());
-        federation::on_level_raised(&mut self.broker);
-        self.storage().record_baseline();
-        self.storage().work.commit();
-        tracing::info!(level, oldest_release = %self.oldest_release(), "record level raised: releases before oldest_release can't open this data");
-        true
     }
 }
 
@@ -196,14 +93,10 @@ impl Engine {
         self.storage().state.runtime.cluster.lacks_voters = lacks_voters;
     }
 
-    /// Tells members that follow how many events each store has, if they can read that. The snapshot must be of this moment. A
-    /// step of its own.
+    /// Tells members that follow how many events each store has. The snapshot must be of this moment. A step of its own.
     pub fn tell_counts(&mut self, snapshot: &Snapshot) {
-        let counts = Record::Counted { stores: snapshot.counts() };
-        if counts.level() <= self.level() {
-            self.storage().record(counts, true);
-            self.storage().work.commit();
-        }
+        self.storage().record(Record::Counted { stores: snapshot.counts() }, true);
+        self.storage().work.commit();
     }
 
     /// The first difference from a leader's counts. Only a fault of the program can cause one.

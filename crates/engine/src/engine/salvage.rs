@@ -312,8 +312,6 @@ impl Mending {
     pub fn finish(mut self, lost_state: bool, can_read: &mut dyn FnMut(&StoredBody) -> bool) -> Mended {
         self.end_orphans();
         if self.engine.state().broker_id == [0; 16] {
-            let text = "the stored compatibility setting: start with --compatibility unless the configuration file sets it";
-            self.lost.insert(text.to_owned());
             self.lost
                 .insert("the broker's id: linked brokers will treat this broker as a replacement".to_owned());
         }

@@ -43,10 +43,8 @@ use crate::storage::Storage;
 use crate::store::Store;
 use flow::{Flows, activemq_drain, joins, pacing, parked, receive, receiver, sender};
 use ownership::{Ownership, new_peers, waits};
-use peer::{
-    Peers, activemq, connection, fencing, filters, identity, operations, remote_admin, retire, roster,
-};
-use postroad_model::definition::{Crossing, Definition, DestinationKind};
+use peer::{Peers, activemq, connection, filters, identity, operations, remote_admin, retire};
+use postroad_model::definition::{Definition, LinkLimits};
 use postroad_model::id::{BrokerId, EventId, FlowKey, JoinKey, StoreKey, WallMs};
 use postroad_model::refusal::Refusal;
 use postroad_record::{Record, Removal, SessionKey, StoredEvent};
@@ -67,7 +65,7 @@ pub(crate) use peer::connection::on_connection_lost;
 
 // Changes that neighbours may have to be told.
 pub(crate) use peer::activemq::on_temporary_changed;
-pub(crate) use publication::forward::{on_filter_changed, on_streams_changed};
+pub(crate) use publication::forward::{is_withheld_from, on_filter_changed, on_streams_changed};
 pub(crate) use routing::demand::on_demand_changed;
 pub(crate) use routing::interest::{on_channel_changed, on_subscribers_changed};
 pub(crate) use routing::wildcards::on_wildcards_changed;
@@ -140,9 +138,7 @@ pub(crate) use publication::subscription::retained::{
 };
 
 // A virtual topic's queue has consumers at other brokers.
-pub(crate) use publication::virtual_queues::{
-    activemq_link_with_demand, is_queue_cut_off, queues_with_demand, review_virtual_queue,
-};
+pub(crate) use publication::virtual_queues::{is_queue_cut_off, queues_with_demand, review_virtual_queue};
 
 // An operator changes a link or a bridge.
 pub(crate) use peer::operations::{
@@ -269,12 +265,6 @@ pub(crate) fn on_stop(storage: &mut Storage) {
     if storage.state.federation.has_links() {
         storage.work.schedule(Task::Talk);
     }
-}
-
-/// The record level has risen, so more can be stored and offered.
-pub(crate) fn on_level_raised(broker: &mut Broker) {
-    roster::announce_capabilities(&mut broker.storage.state);
-    fencing::store_all(broker);
 }
 
 /// The broker's settings have changed.
@@ -514,18 +504,6 @@ impl Federation {
         self.peers.rosters.renamed(former)
     }
 
-    /// Whether the filters of any link let a queue's messages cross.
-    pub(crate) fn lets_queue_cross(&self, queue: &str) -> bool {
-        self.peers
-            .links
-            .values()
-            .any(|link| link.limits.crossing(DestinationKind::Queue, queue) != Crossing::Never)
-    }
-
-    pub(crate) fn links_with_include(&self) -> Vec<String> {
-        self.peers.named_where(|link| !link.limits.include.is_empty())
-    }
-
     pub(crate) fn neighbour_of_flow(&self, flow: FlowKey) -> Option<Arc<str>> {
         self.flows.outflows.get(&flow).map(|flow| Arc::clone(&flow.to))
     }
@@ -659,6 +637,28 @@ pub(crate) fn describe_link(state: &State, name: &str) -> Option<LinkView> {
 /// The warning for a link that takes the filters of another link to the same peer.
 pub(crate) fn link_warning(state: &State, name: &str) -> Option<String> {
     filters::inherited_filters(state, state.federation.peers.named(name)?)
+}
+
+/// A link whose filters keep some destinations from its peer.
+pub(crate) struct FilteredLink<'s> {
+    pub(crate) name: &'s str,
+    /// `None` until the peer's name is known.
+    pub(crate) peer: Option<&'s str>,
+    pub(crate) limits: &'s LinkLimits,
+}
+
+/// All links with filters.
+pub(crate) fn filtered_links(state: &State) -> impl Iterator<Item = FilteredLink<'_>> {
+    let links = state.federation.peers.links.values().filter(|link| !link.limits.admits_all());
+    links.map(|link| FilteredLink { name: &link.name, peer: link.neighbour_name(), limits: &link.limits })
+}
+
+/// Gives a link the warning that it carries virtual topics without their queues.
+pub(crate) fn warn_of_virtual_queues(state: &mut State, link: &str, text: &str) {
+    let peers = &mut state.federation.peers;
+    if let Some(link) = peers.link_names.get(link).and_then(|key| peers.links.get_mut(key)) {
+        link.note(connection::Concern::VirtualQueues, Some(text.to_owned()));
+    }
 }
 
 /// All links with that warning.

@@ -16,7 +16,6 @@ use crate::store::message_ids::MAX_KNOWN_ID;
 use crate::{hooks, traffic};
 use postroad_model::address::Options;
 use postroad_model::annotations::{Delay, NO_RFH2, Repeat};
-use postroad_model::compatibility::Behaviour;
 use postroad_model::id::{BodyId, EventId, StoreKey, StoreUid, WallMs};
 use postroad_model::ineffective;
 use postroad_model::message::{DUPLICATE_ID, Incoming, bad_message};
@@ -239,10 +238,7 @@ impl Broker {
         let may_skip_log = store.is_hidden
             && matches!(sent, Sent::New(_))
             && !message_id.as_ref().is_some_and(|id| id.starts_with(DUPLICATE_ID));
-        // A member of level 1 would take a sender beside a client id for another client id.
-        let user = client
-            .filter(|_| knows_users && (!named || self.storage.state.level >= 2))
-            .map(|client| &*client.user);
+        let user = client.filter(|_| knows_users).map(|client| &*client.user);
         let client_id = client.filter(|_| named).map(|client| &*client.id);
         let topic = store.is_hidden.then_some(name);
         let message_id = message_id.filter(|id| store.recognises(id));
@@ -375,7 +371,6 @@ impl State {
         }
         if let Some(Delay::For(ms)) = message.delay
             && message.repeat.is_none()
-            && self.compatibility.has(Behaviour::TtlAfterDelay)
         {
             message.postpone_expiry(ms, self.now.wall)?;
         }

@@ -3,6 +3,7 @@
 
 use crate::admin::{BridgeFlowView, BridgeView, Response};
 use crate::broker::Broker;
+use crate::client::consume::parse_selector;
 use crate::client::{Conn, bridge_of, bridge_positions};
 use crate::command::{BRIDGE_PROTOCOL, BridgeRequest, Client, ConnId, ConsumerSource, ConsumerSpec};
 use crate::definition::bridge::{Served, client_id, served_by, subscription, subscriptions_of, successor};
@@ -33,16 +34,9 @@ pub(super) fn define(
     settings: &BridgeSettings,
     made_by: MadeBy,
 ) -> Result<bool, Refusal> {
-    settings
-        .send
-        .iter()
-        .try_for_each(|rule| broker.storage.state.storable_selector(rule.selector.as_deref()).map(drop))?;
+    settings.send.iter().try_for_each(|rule| parse_selector(rule.selector.as_deref()).map(drop))?;
     let before = definition::plain::<BridgeSettings>(&broker.storage.state, name).cloned();
     let (outlets, is_same) = (settings.outlets(), before.as_ref() == Some(settings));
-    if settings.needs_level_3() && !broker.storage.state.require_level(3) {
-        let text = "a member of this cluster does not support the settings rate, alpn, virtual_host and server_name: upgrade all members first";
-        return Err(Refusal::new(Code::NotSupported, name, text));
-    }
     federation::check_bridge(&broker.storage.state, name, settings)?;
     let keys = settings.position_keys();
     let inherited = before.as_ref().map(|before| settings.inherited_positions(before)).unwrap_or_default();

@@ -10,7 +10,7 @@ use crate::manage::configure;
 use crate::manage::configure::Words;
 use crate::manage::joins;
 use crate::state::State;
-use crate::state::inherit::{Heir, POLICY_LEVEL};
+use crate::state::inherit::Heir;
 use crate::store::Store;
 use crate::topic::settings;
 use postroad_model::definition::{
@@ -163,13 +163,12 @@ impl Comparer<'_> {
                 None => wanted,
             })
         };
-        self.with(stored, |from, to| changed_own(state, from, to), settle)?;
+        self.with(stored, |from, to| changed_own(from, to), settle)?;
         if let Some(stored) = stored.filter(|_| !state.policy_index().is_empty()) {
             let file = settle(&Words::first(self.written), None)?;
             let sources =
                 [(declared, &file), (heir, stored)].map(|(heir, it)| state.resolver().explain(heir, it).1);
-            let (mut others, known) =
-                (other_sources(&file, stored, &sources), changed_own(state, &file, stored));
+            let (mut others, known) = (other_sources(&file, stored, &sources), changed_own(&file, stored));
             others.retain(|other| known.iter().all(|it| it.setting != other.setting));
             self.note(self.written.noun, others);
         }
@@ -264,9 +263,9 @@ impl Comparer<'_> {
 }
 
 /// The settings in which two destinations differ. An interest setting that is not set has `null`, because `false` means off (INT-19).
-pub(super) fn changed_own<S: Inherits>(state: &State, from: &S, to: &S) -> Vec<Change> {
+pub(super) fn changed_own<S: Inherits>(from: &S, to: &S) -> Vec<Change> {
     let mut changes = changed(from, to);
-    if S::NOUN != Noun::Channel || state.level < POLICY_LEVEL {
+    if S::NOUN != Noun::Channel {
         return changes;
     }
     for setting in Switch::BOTH.map(Switch::setting) {

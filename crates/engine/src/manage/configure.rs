@@ -8,7 +8,7 @@ use crate::engine::Engine;
 use crate::federation;
 use crate::manage::{compare, joins, object_changes, objects, plan, policies, stores, topics, views};
 use crate::state::State;
-use crate::state::inherit::{Heir, POLICY_LEVEL};
+use crate::state::inherit::Heir;
 use crate::storage::Storage;
 use crate::store::{Kind, Store};
 use crate::topic::settings;
@@ -63,11 +63,8 @@ fn kept_settings(state: &State, written: &Written) -> Vec<&'static str> {
 impl Words {
     /// The words about a thing, unless they are those of the last reading and undo nothing.
     pub(super) fn if_new(state: &State, written: &Written) -> Option<Self> {
-        let mut recorded = written.settings.clone();
-        if state.level < POLICY_LEVEL {
-            recorded.remove(OWN);
-        }
-        let (before, text) = (said(state, written.noun, &written.name), FileSettings::new(recorded));
+        let before = said(state, written.noun, &written.name);
+        let text = FileSettings::new(written.settings.clone());
         let kept = (written.undo != Undo::Nothing).then(|| kept_settings(state, written));
         let is_undoing = kept.as_ref().is_some_and(|kept| {
             let differences = compare::differences_of(state, written.noun, &written.name);
@@ -231,7 +228,7 @@ fn configure_store(
     let changes = match before.zip(key.map(|key| broker.storage.state.stores[key].definition())) {
         Some((StoreDefinition::Queue(old), StoreDefinition::Queue(new))) => changed(&old, &new),
         Some((StoreDefinition::Channel(old), StoreDefinition::Channel(new))) => {
-            compare::changed_own(&broker.storage.state, &old, &new)
+            compare::changed_own(&old, &new)
         }
         _ => Vec::new(),
     };

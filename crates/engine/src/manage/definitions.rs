@@ -74,7 +74,6 @@ pub(super) fn define(
     made_by: MadeBy,
 ) -> Result<bool, Refusal> {
     definition.check(name)?;
-    storage.state.check_members_read(name, &definition)?;
     let noun = definition.noun();
     if noun.is_queue_like() {
         check_name_is_free(&storage.state, name, Some(noun))?;

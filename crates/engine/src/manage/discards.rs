@@ -9,8 +9,7 @@ use crate::manage::{policies, stores};
 use crate::state::State;
 use crate::state::inherit::Resolver;
 use crate::store::Store;
-use postroad_model::compatibility::Behaviour;
-use postroad_model::definition::{Noun, PolicyTarget};
+use postroad_model::definition::Noun;
 use postroad_model::id::StoreKey;
 use postroad_model::inherit::{Policies, Policy, Rules};
 use postroad_model::refusal::Refusal;
@@ -126,10 +125,9 @@ fn of_store(proposed: Resolver<'_>, written: Option<&Written>, store: &Store) ->
     let state = proposed.state;
     state.heir(store)?;
     let words = written.and_then(|written| Words::if_new(state, written));
-    let is_undoing = words.as_ref().is_some_and(|words| words.is_undoing);
     // A definition that is refused changes nothing.
     let wanted = words.and_then(|words| configure::wanted_store(state, store, &words).ok());
-    let wanted = wanted.filter(|wanted| stores::check_definition(state, store, wanted).is_ok());
+    let wanted = wanted.filter(|wanted| stores::check_definition(store, wanted).is_ok());
     let count = |resolver: Resolver<'_>, wanted: Option<&StoreDefinition>| {
         let new = match wanted {
             Some(wanted) => resolver.altered_store(store, wanted.clone()),
@@ -142,14 +140,7 @@ fn of_store(proposed: Resolver<'_>, written: Option<&Written>, store: &Store) ->
     // A definition that waits for a confirmation leaves the store to the new policies.
     let is_inherited = messages(state.resolver(), wanted.as_ref()) < found.messages
         || (found.needs_confirmation && messages(state.resolver(), None) < messages(proposed, None));
-    // Releases before 0.4 gave new defaults to the stores of the file without asking.
-    let target = if store.is_queue() { PolicyTarget::Queue } else { PolicyTarget::Channel };
-    let has_policy = [proposed.rules.policies, state.policy_index()]
-        .iter()
-        .any(|it| !it.matching(target, &store.name).is_empty());
-    let is_new_behaviour =
-        (is_inherited && (written.is_none() || has_policy)) || (is_undoing && found.messages > 0);
-    Some(Discard { is_inherited, needs_confirmation: found.needs_confirmation || is_new_behaviour, ..found })
+    Some(Discard { is_inherited, ..found })
 }
 
 /// The messages that a store would lose with another definition; `None` if that affects none.
@@ -177,7 +168,7 @@ pub(super) fn discarded(state: &State, store: &Store, new: &StoreDefinition) -> 
         name: store.name.to_string(),
         messages,
         expire_later,
-        needs_confirmation: messages > 0 && state.compatibility.has(Behaviour::ConfirmDiscards),
+        needs_confirmation: messages > 0,
         is_inherited: false,
     })
 }

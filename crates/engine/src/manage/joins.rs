@@ -4,6 +4,7 @@ use crate::admin::{JoinCounters, JoinView, Response};
 use crate::broker::Broker;
 use crate::channel::named_object::made_by_text;
 use crate::channel::reader::Position;
+use crate::client::consume::parse_selector;
 use crate::join::Join;
 use crate::join::forward::{join_backlog, stands_by};
 use crate::join::lifecycle::record_altered;
@@ -14,7 +15,6 @@ use crate::store::role::INTEREST_JOIN;
 use crate::{definition, federation};
 use postroad_api::JoinState;
 use postroad_model::address::Address;
-use postroad_model::compatibility::Behaviour;
 use postroad_model::definition::Noun;
 use postroad_model::fields::Settings;
 use postroad_model::id::{JoinKey, StoreKey};
@@ -106,7 +106,7 @@ pub(super) fn new_join(
     let written = normalise_ends(&storage.state, &mut settings);
     let source = join_source(&storage.state, &settings)?;
     check_destination(&storage.state, &settings, &written, source)?;
-    let filter = storage.state.storable_selector(settings.filter.as_deref())?;
+    let filter = parse_selector(settings.filter.as_deref())?;
     settings.filter = filter.map(|filter| filter.source().to_owned());
     if let Some(key) = same_join(&storage.state, &settings, name.as_deref()) {
         return join_again(&storage.state, key, name.as_deref(), &settings).map(NewJoin::Known);
@@ -161,7 +161,7 @@ pub(super) fn alter_join(
     if settings.role == JoinRole::Standby && held.role != JoinRole::Standby {
         check_no_backlog(&storage.state, key, "delete the join")?;
     }
-    let filter = storage.state.storable_selector(settings.filter.as_deref())?;
+    let filter = parse_selector(settings.filter.as_deref())?;
     settings.filter = filter.map(|filter| filter.source().to_owned());
     record_altered(storage, key, settings);
     join_response(&storage.state, key, false)
@@ -170,7 +170,7 @@ pub(super) fn alter_join(
 /// Refuses a change that would drop a join's backlog as a side effect. `remedy` says how to give the backlog up.
 pub(super) fn check_no_backlog(state: &State, key: JoinKey, remedy: &str) -> Result<(), Refusal> {
     let (name, backlog) = (&state.joins[&key].name, join_backlog(state, key));
-    if backlog == 0 || !state.compatibility.has(Behaviour::ConfirmJoinBacklog) {
+    if backlog == 0 {
         return Ok(());
     }
     let text = format!("join '{name}' has yet to forward {backlog} events: wait until it has, or {remedy}");

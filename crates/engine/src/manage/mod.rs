@@ -35,7 +35,6 @@ pub(crate) mod upgrade_check;
 mod views;
 pub(crate) mod waiting;
 
-use crate::access::company::{PRINCIPAL_LEVEL, TOKEN_USER};
 use crate::access::requests::Operator;
 use crate::admin::{ConsoleRequest, Request, Response, StatusView};
 use crate::broker::Broker;
@@ -44,6 +43,7 @@ use crate::federation;
 use crate::manage::rules::Rules;
 use crate::store::{Store, dead_letter};
 use crate::transaction::xa;
+use crate::upgrade;
 use postroad_model::definition::Noun;
 use postroad_model::refusal::Refusal;
 use postroad_model::settings::BrokerSettings;
@@ -58,9 +58,9 @@ impl Engine {
         StatusView {
             name: self.state().settings.name.clone(),
             broker_id: uuid::Uuid::from_bytes(self.state().broker_id).to_string(),
-            compatibility: self.compatibility().to_string(),
+            compatibility: postroad_model::release::COMPATIBILITY.to_owned(),
             record_level: self.level(),
-            oldest_release: self.oldest_release().to_string(),
+            oldest_release: upgrade::OLDEST_READER.to_owned(),
             lacks_voters: self.state().runtime.cluster.lacks_voters,
             connections: self.broker.clients.conns.len(),
             channels: self.state().channels.len(),
@@ -98,19 +98,8 @@ impl Engine {
     }
 }
 
-/// Carries out one request; `None` if it is answered later. A request that needs a higher record level raises it.
+/// Carries out one request; `None` if it is answered later.
 fn administer(engine: &mut Engine, reply: u64, request: Request) -> Option<Result<Response, Refusal>> {
-    let again = (engine.level() < engine.state().highest_level()).then(|| request.clone());
-    let result = attempt(engine, reply, request);
-    match again {
-        Some(request) if matches!(result, Some(Err(_))) && engine.raise_level() => {
-            attempt(engine, reply, request)
-        }
-        _ => result,
-    }
-}
-
-fn attempt(engine: &mut Engine, reply: u64, request: Request) -> Option<Result<Response, Refusal>> {
     let Request::As { principal, origin, request } = request else {
         return carry_out(engine, reply, request, None).transpose();
     };
@@ -251,9 +240,6 @@ fn carry_out_for_broker(
         Request::ListDifferences { after } => configure::list_differences(engine.state(), after),
         Request::SetUsers(users) => set_users(&mut engine.broker, users),
         Request::AdmitCompanyUser { user, groups, issued } => {
-            if user.starts_with(TOKEN_USER) {
-                engine.want_level(PRINCIPAL_LEVEL);
-            }
             engine.broker.admit_company_user(&user, groups, issued)?
         }
         Request::SetCompanySources(sources) => engine.broker.follow_company_sources(&sources),

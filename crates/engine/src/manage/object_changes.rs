@@ -5,6 +5,7 @@ use crate::broker::Broker;
 use crate::channel::backlog_count::Asked;
 use crate::channel::fill::backlog_settings;
 use crate::channel::named_object::Object;
+use crate::client::consume::parse_selector;
 use crate::client::start;
 use crate::manage::objects;
 use crate::scheduler::Task;
@@ -81,7 +82,7 @@ pub(super) fn alter_object(
     let Some(object) = state.objects.get(&key) else { return Ok(()) };
     let (name, held, low) = (object.name.clone(), (*object.settings).clone(), object.low);
     settings.check(&name)?;
-    broker.storage.state.storable_selector(settings.selector.as_deref())?;
+    parse_selector(settings.selector.as_deref())?;
     let mut wanted = NamedObjectSettings {
         start_event_id: held.start_event_id,
         topics: held.topics.clone(),

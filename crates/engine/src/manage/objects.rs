@@ -6,6 +6,7 @@ use crate::broker::Broker;
 use crate::channel::backlog_count::Asked;
 use crate::channel::fanout::TOPICS;
 use crate::channel::named_object::Object;
+use crate::client::consume::parse_selector;
 use crate::definition;
 use crate::manage::stores;
 use crate::state::State;
@@ -102,7 +103,7 @@ pub(super) fn purge_object(
     selection: Selection,
 ) -> Result<Option<Response>, Refusal> {
     let object = object_key(&broker.storage.state, channel, owner, name)?;
-    broker.storage.state.storable_selector(selection.filter.as_deref())?;
+    parse_selector(selection.filter.as_deref())?;
     let (from, to) = selection_range(&selection, name)?;
     if let Some(queue) = broker.storage.state.backlog(object) {
         let state = &broker.storage.state;
@@ -146,12 +147,8 @@ pub(super) fn make_native(
     }
     check_object_name(name)?;
     settings.check(name)?;
-    if settings.need_level_3() {
-        let feature = "the settings 'expiry_queue', 'retry_rejected' and 'discard_non_persistent'";
-        super::policies::check_level(&storage.state, name, feature)?;
-    }
     for selector in settings.earlier.iter().map(|(_, selector)| selector).chain([&settings.selector]) {
-        storage.state.storable_selector(selector.as_deref())?;
+        parse_selector(selector.as_deref())?;
     }
     if let Some(key) = storage.state.find_object(store, &Owner::Native, name) {
         let settings = storage.state.resolver().object(store, &Owner::Native, None, settings);

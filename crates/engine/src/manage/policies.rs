@@ -9,7 +9,7 @@ use crate::channel::switch_off::Switch;
 use crate::manage::configure::Words;
 use crate::manage::{definitions, discards, stores};
 use crate::state::State;
-use crate::state::inherit::{Heir, POLICY_LEVEL, Sweep};
+use crate::state::inherit::{Heir, Sweep};
 use crate::subscription::limits::{refresh_limits, store_settings};
 use crate::{definition, federation};
 use postroad_model::definition::{Noun, Plain, PolicySettings, PolicyTarget};
@@ -34,15 +34,7 @@ pub(super) fn answer(broker: &mut Broker, request: PolicyRequest) -> Result<Resp
     let state = &broker.storage.state;
     match request {
         PolicyRequest::Inherited { noun, name } => Ok(Response::Inherited(inherited(state, noun, &name))),
-        PolicyRequest::Discards { proposal, from } => {
-            // A plan assumes the level that the change would bring, and must not raise it.
-            let state = &mut broker.storage.state;
-            let (actual, assumed) = (state.level, state.highest_level());
-            state.level = assumed;
-            let counted = discards::count(state, &proposal, from);
-            state.level = actual;
-            counted
-        }
+        PolicyRequest::Discards { proposal, from } => discards::count(state, &proposal, from),
         PolicyRequest::Configure(file) => {
             configure_all(broker, &file, false).map(Response::PoliciesConfigured)
         }
@@ -72,23 +64,9 @@ fn inherited(state: &State, noun: Noun, name: &str) -> InheritedSettings {
     }
 }
 
-/// Refuses a feature that an older member of the cluster could not read or would ignore.
-pub(super) fn check_level(state: &State, name: &str, feature: &str) -> Result<(), Refusal> {
-    state.check_level(POLICY_LEVEL, name, feature)
-}
-
-/// The same for the settings that a policy gives.
-fn check_values(state: &State, name: &str, policy: &PolicySettings) -> Result<(), Refusal> {
-    if policy.values.contains_key("copy_to") || policy.values.contains_key("copy_required") {
-        state.check_members_copy(name)?;
-    }
-    policy.check(name)
-}
-
 /// Refuses an operator's policy that can't stand beside the others.
 pub(super) fn check_policy(state: &State, name: &str, policy: &PolicySettings) -> Result<(), Refusal> {
-    check_level(state, name, "policies")?;
-    check_values(state, name, policy)?;
+    policy.check(name)?;
     let mut others = state.policy_definitions().filter(|(other, _)| *other != name);
     others
         .find(|(_, other)| other.pattern() == policy.pattern())
@@ -115,20 +93,13 @@ pub(super) fn after_reload(state: &State, file: &Declared, is_sync: bool) -> Res
     for written in file.definitions.range((Noun::Policy, String::new())..).map(|(_, written)| written) {
         let Some(words) = Words::if_new(state, written) else { continue };
         let name = &written.name;
-        check_level(state, name, "policies")?;
         let (policy, _) = words.settle::<PolicySettings>(name, policies.get(name))?;
-        Noun::Policy.check_name(name).and_then(|()| check_values(state, name, &policy))?;
+        Noun::Policy.check_name(name).and_then(|()| policy.check(name))?;
         policies.insert(name.clone(), policy);
     }
     let mut patterns = BTreeMap::new();
     for (name, policy) in &policies {
         patterns.insert(policy.pattern(), name).map_or(Ok(()), |other| Err(same_pattern(name, other)))?;
-    }
-    if file.defaults.need_level_3() {
-        check_level(state, "[defaults]", postroad_model::settings::QueueSettings::OF_LEVEL_3)?;
-    }
-    if file.defaults.queue.copy_to.is_some() {
-        state.check_members_copy("[defaults]")?;
     }
     Ok(policies)
 }
@@ -159,9 +130,7 @@ fn configure_all(broker: &mut Broker, file: &Declared, is_sync: bool) -> Result<
             words.record(storage, Noun::Policy, name);
         }
     }
-    if storage.state.level < POLICY_LEVEL {
-        storage.state.settings.defaults.clone_from(&file.defaults);
-    } else if storage.state.settings.defaults != file.defaults {
+    if storage.state.settings.defaults != file.defaults {
         storage.record(Record::DefaultsSet { defaults: Box::new(file.defaults.clone()) }, true);
     }
     Ok(outcome)

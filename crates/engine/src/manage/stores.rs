@@ -2,12 +2,12 @@
 
 use crate::admin::{Response, Selection, StoreKind, StoreView};
 use crate::broker::Broker;
-use crate::channel::switch_off::Switch;
-use crate::manage::{compare, definitions, policies, views};
+use crate::client::consume::parse_selector;
+use crate::manage::{compare, definitions, views};
 use crate::scheduler::Task;
 use crate::state::State;
 use crate::state::apply::first_id;
-use crate::state::inherit::{POLICY_LEVEL, without_inheritance};
+use crate::state::inherit::without_inheritance;
 use crate::store::Store;
 use crate::{definition, federation, manage};
 use postroad_model::definition::Noun;
@@ -20,9 +20,6 @@ use postroad_model::suggest::{did_you_mean, nearest_in};
 use postroad_record::{MadeBy, Record, StoreDefinition, Work};
 use std::ops::Bound;
 
-/// The level of records from which on every member knows the settings `paused` and `advertise`.
-const PAUSE_LEVEL: u8 = 2;
-
 pub(super) fn put_channel(
     broker: &mut Broker,
     name: &str,
@@ -30,14 +27,7 @@ pub(super) fn put_channel(
     made_by: MadeBy,
 ) -> Result<Response, Refusal> {
     let name = normalise_channel_name(name);
-    check_channel(&broker.storage.state, &name, &settings)?;
-    // Older data can't record the source of a value. A start must neither fail nor raise the level for that.
-    if made_by == MadeBy::Operator
-        && broker.storage.state.can_reach_level(POLICY_LEVEL)
-        && Switch::BOTH.iter().any(|it| it.is_own_off(&settings))
-    {
-        policies::check_level(&broker.storage.state, &name, "switching interest off")?;
-    }
+    check_channel(&name, &settings)?;
     let key = broker.storage.state.channels.get(name.as_str()).copied();
     let was_topic = federation::is_network_topic(&broker.storage.state, &name);
     let exchange = federation::Exchange::of(&broker.storage.state, &name);
@@ -52,14 +42,10 @@ pub(super) fn put_channel(
     Ok(response)
 }
 
-fn check_channel(state: &State, name: &str, settings: &ChannelSettings) -> Result<(), Refusal> {
+fn check_channel(name: &str, settings: &ChannelSettings) -> Result<(), Refusal> {
     check_channel_name(name)?;
     settings.check(name)?;
-    check_dead_event_store(name, settings.dead_event_store.as_deref())?;
-    if settings.max_bytes > 0 {
-        policies::check_level(state, name, "the setting 'max_bytes'")?;
-    }
-    Ok(())
+    check_dead_event_store(name, settings.dead_event_store.as_deref())
 }
 
 /// An operator's queue. With `force` also beside a channel of that name, whose clients then reach the queue.
@@ -82,7 +68,7 @@ pub(super) fn put_queue(
     settings: QueueSettings,
     made_by: MadeBy,
 ) -> Result<Response, Refusal> {
-    check_queue(&broker.storage.state, name, &settings)?;
+    check_queue(name, &settings)?;
     let key = broker.storage.state.queues.get(name).copied();
     if key.is_none() {
         definitions::check_name_is_free(&broker.storage.state, name, None)?;
@@ -90,45 +76,23 @@ pub(super) fn put_queue(
     put_store(broker, key, name, StoreDefinition::Queue(settings), made_by)
 }
 
-fn check_queue(state: &State, name: &str, settings: &QueueSettings) -> Result<(), Refusal> {
+fn check_queue(name: &str, settings: &QueueSettings) -> Result<(), Refusal> {
     check_queue_name(name)?;
     settings.check(name)?;
     check_dead_event_store(name, settings.dead_event_store.as_deref())?;
-    if settings.paused && state.level < PAUSE_LEVEL {
-        let text = "a member of this cluster does not support pausing queues: upgrade all members first";
-        return Err(Refusal::new(Code::NotSupported, name, text));
-    }
-    if settings.advertise && state.level < PAUSE_LEVEL {
-        let text =
-            "a member of this cluster does not support the setting 'advertise': upgrade all members first";
-        return Err(Refusal::new(Code::NotSupported, name, text));
-    }
-    if settings.need_level_3() {
-        policies::check_level(state, name, QueueSettings::OF_LEVEL_3)?;
-    }
-    if settings.copy_to.is_some() {
-        state.check_members_copy(name)?;
-    }
-    if let Some(trigger) = &settings.trigger {
-        policies::check_level(state, name, "the setting 'trigger'")?;
-        if trigger.initiation_queue.as_deref() == Some(name) {
-            let text = format!("'{name}' can't be its own initiation queue: specify a different queue");
-            return Err(Refusal::new(Code::BadValue, name, text));
-        }
+    if settings.trigger.as_ref().is_some_and(|it| it.initiation_queue.as_deref() == Some(name)) {
+        let text = format!("'{name}' can't be its own initiation queue: specify a different queue");
+        return Err(Refusal::new(Code::BadValue, name, text));
     }
     Ok(())
 }
 
 /// Refuses a definition that an existing store can't take.
-pub(super) fn check_definition(
-    state: &State,
-    store: &Store,
-    wanted: &StoreDefinition,
-) -> Result<(), Refusal> {
+pub(super) fn check_definition(store: &Store, wanted: &StoreDefinition) -> Result<(), Refusal> {
     match wanted {
-        StoreDefinition::Channel(settings) => check_channel(state, &store.name, settings)?,
+        StoreDefinition::Channel(settings) => check_channel(&store.name, settings)?,
         StoreDefinition::Queue(settings) | StoreDefinition::Backlog { settings, .. } => {
-            check_queue(state, &store.name, settings)?;
+            check_queue(&store.name, settings)?;
         }
     }
     check_alteration(store, wanted)
@@ -284,7 +248,7 @@ pub(super) fn purge_store(
     selection: Selection,
 ) -> Result<Option<Response>, Refusal> {
     let key = store_key(&broker.storage.state, kind, name)?;
-    broker.storage.state.storable_selector(selection.filter.as_deref())?;
+    parse_selector(selection.filter.as_deref())?;
     let store = &broker.storage.state.stores[key];
     let (from, to) = selection_range(&selection, &store.name)?;
     let filter = selection.filter.filter(|text| !text.trim().is_empty());

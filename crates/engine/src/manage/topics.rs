@@ -3,6 +3,7 @@
 
 use crate::admin::StoreKind;
 use crate::broker::Broker;
+use crate::client::consume::parse_selector;
 use crate::definition::Defined;
 use crate::manage::{definitions, stores};
 use crate::scheduler::Task;
@@ -40,7 +41,7 @@ pub(super) fn define(
         }
         Definition::Stream(settings) => make_stream(broker, name, settings, made_by),
         Definition::Subscription(settings) => {
-            broker.storage.state.storable_selector(settings.selector.as_deref())?;
+            parse_selector(settings.selector.as_deref())?;
             let definition = Definition::Subscription(settings.clone());
             definition.check(name)?;
             let state = &broker.storage.state;

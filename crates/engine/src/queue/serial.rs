@@ -5,7 +5,6 @@ use crate::queue::Queue;
 use crate::queue::rings::{RingView, Turn};
 use crate::state::State;
 use crate::store::Store;
-use postroad_model::compatibility::Behaviour;
 use postroad_model::settings::ObjectType;
 
 /// Whether this is the queue of a serial object with several consumers. A single consumer keeps the order with any prefetch.
@@ -13,8 +12,7 @@ use postroad_model::settings::ObjectType;
 pub(super) fn rotates(state: &State, store: &Store) -> bool {
     let Some(object) = store.backlog_of else { return false };
     let rings = &store.expect_queue().rings;
-    state.compatibility.has(Behaviour::SerialRotates)
-        && rings.all().nth(1).is_some()
+    rings.all().nth(1).is_some()
         && !rings.has_exclusive()
         && state.objects.get(&object).is_some_and(|object| object.settings.object_type == ObjectType::Serial)
 }

@@ -16,7 +16,7 @@ use postroad_model::id::{EventId, ObjectKey, StoreKey};
 use postroad_model::name::check_topic_filter;
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::settings::{NamedObjectSettings, RedeliverySettings};
-use postroad_record::{MadeBy, Owner, Record, SessionChange, SessionKey, StoredEvent};
+use postroad_record::{MadeBy, Owner, SessionChange, SessionKey, StoredEvent};
 
 /// Filters that one session may have.
 const FILTERS: usize = 5_000;
@@ -106,10 +106,7 @@ impl SessionManager<'_> {
             }
             self.change(key, change);
             if is_new && let Some(event) = self.behind_stored(key) {
-                let change = SessionChange::Since { filter: filter.clone(), event };
-                if (Record::Session { session: key, change: change.clone() }).level() <= self.state().level {
-                    self.change(key, change);
-                }
+                self.change(key, SessionChange::Since { filter: filter.clone(), event });
             }
         }
         if is_first {

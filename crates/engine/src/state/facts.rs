@@ -10,8 +10,7 @@ use postroad_model::definition::Noun;
 use postroad_model::id::{BrokerId, EventId, ObjectKey};
 use postroad_record::{
     ClockSteps, Delegation, Fact, FactKey, FileSettings, KnownChannel, KnownInstance, KnownLink, Leftover,
-    Place, RawFact, Record, RedeliveryDelay, ResendBatch, StoredCompatibility, SubscriptionGeneration,
-    UserIdentity,
+    Place, RawFact, Record, RedeliveryDelay, ResendBatch, SubscriptionGeneration, Upgrade, UserIdentity,
 };
 use postroad_store::checkpoint::{Sink, TrackedMap};
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,7 +21,8 @@ use std::sync::Arc;
 #[derive(Debug, Default)]
 pub(crate) struct Facts {
     pub(crate) configured: BTreeMap<(Noun, String), FileSettings>,
-    pub(crate) compatibility: Option<StoredCompatibility>,
+    pub(crate) behaviour: Option<String>,
+    pub(crate) upgrade: Option<Upgrade>,
     /// `State::clock_steps` has the steps in effect, which are none during replay.
     pub(crate) clock_steps: Option<ClockSteps>,
     pub(crate) file_users: Vec<String>,
@@ -65,7 +65,8 @@ impl Storage {
         }
         match fact {
             Fact::Configured { noun, name, settings } => put(&mut facts.configured, (noun, name), settings),
-            Fact::Compatibility(value) => facts.compatibility = value,
+            Fact::Behaviour(release) => facts.behaviour = release,
+            Fact::Upgraded(upgrade) => facts.upgrade = upgrade,
             Fact::ClockSteps(steps) => facts.clock_steps = steps,
             Fact::FileUsers(users) => facts.file_users = users,
             Fact::Disowned { subscription, generation } => put(&mut facts.disowned, subscription, generation),
@@ -151,7 +152,8 @@ impl Facts {
     /// The facts of which a broker has at most one.
     fn single(&self) -> impl Iterator<Item = Fact> {
         let all = [
-            self.compatibility.is_some().then(|| Fact::Compatibility(self.compatibility.clone())),
+            self.behaviour.is_some().then(|| Fact::Behaviour(self.behaviour.clone())),
+            self.upgrade.is_some().then_some(Fact::Upgraded(self.upgrade)),
             self.clock_steps.is_some().then(|| Fact::ClockSteps(self.clock_steps.clone())),
             (!self.file_users.is_empty()).then(|| Fact::FileUsers(self.file_users.clone())),
             self.is_rebuilt.then_some(Fact::Rebuilt(true)),
@@ -164,7 +166,8 @@ impl Facts {
     fn visit_few(&self, visit: &mut dyn FnMut(Fact)) {
         let Self {
             configured,
-            compatibility: _,
+            behaviour: _,
+            upgrade: _,
             clock_steps: _,
             file_users: _,
             disowned,
@@ -272,7 +275,8 @@ fn survives_salvage(state: &State, fact: &Fact, lost_state: bool) -> bool {
         // A new `$topics` gives the ids of the range to other publications.
         Fact::Delegation(_) => state.fanout.log.is_some(),
         Fact::Leftover { object, .. } | Fact::Missed { object, .. } => state.objects.contains_key(object),
-        Fact::Compatibility(_)
+        Fact::Behaviour(_)
+        | Fact::Upgraded(_)
         | Fact::UserIdentity { .. }
         | Fact::ClockSteps(_)
         | Fact::FileUsers(_)

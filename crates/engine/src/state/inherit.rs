@@ -1,6 +1,6 @@
 //! Policies and defaults in the engine's state, and the effective settings that they give stores and named objects (POL).
 //!
-//! Every record holds effective settings, so replay, followers and older cluster members resolve nothing. `manage::policies` brings
+//! Every record holds effective settings, so replay and followers resolve nothing. `manage::policies` brings
 //! a change to the existing destinations.
 
 use crate::admin::Sources;
@@ -20,9 +20,6 @@ use postroad_model::settings::{Defaults, NamedObjectSettings, QueueSettings, Red
 use postroad_record::{MadeBy, Owner, Record, StoreDefinition};
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
-
-/// The record level from which on every cluster member knows policies, inheritance and limits in bytes.
-pub(crate) const POLICY_LEVEL: u8 = 3;
 
 /// The next destination that a change has yet to reach.
 #[derive(Clone, Copy, Debug)]
@@ -316,7 +313,7 @@ impl<'a> Resolver<'a> {
                 && Inheritance { is_protected: heir.is_protected, ..inheritance.clone() }
                     == self.inheritance_of(heir, &settings)
         };
-        let is_recorded = self.state.level >= POLICY_LEVEL && !is_implied();
+        let is_recorded = !is_implied();
         settings.with_inheritance(is_recorded.then_some(inheritance))
     }
 
@@ -488,7 +485,7 @@ impl<'a> Resolver<'a> {
     /// The settings of a queue that takes a peer's redelivery settings (NET-1105).
     pub(crate) fn following_peer(self, queue: &Store, redelivery: RedeliverySettings) -> QueueSettings {
         let stored = &queue.expect_queue().settings;
-        let heir = self.state.heir(queue).filter(|_| self.state.level >= POLICY_LEVEL);
+        let heir = self.state.heir(queue);
         let inheritance =
             heir.map(|heir| Inheritance { follows_peer: true, ..self.inheritance_of(heir, stored) });
         QueueSettings { redelivery, ..stored.clone() }.with_inheritance(inheritance)
@@ -506,9 +503,9 @@ impl Heir<'_> {
 }
 
 impl Storage {
-    /// Records the defaults for the first time, once every member can read that.
+    /// Records the defaults for the first time.
     pub(crate) fn record_baseline(&mut self) {
-        if self.state.level >= POLICY_LEVEL && self.state.inheritance.baseline.is_none() {
+        if self.state.inheritance.baseline.is_none() {
             self.record(
                 Record::DefaultsSet { defaults: Box::new(self.state.settings.defaults.clone()) },
                 true,

@@ -3,13 +3,11 @@
 pub(crate) mod apply;
 pub(crate) mod apply_events;
 pub(crate) mod clock;
-mod compatibility;
 pub(crate) mod draft;
 mod facts;
 pub(crate) mod generation;
 pub(crate) mod indexes;
 pub(crate) mod inherit;
-pub(crate) mod level;
 pub(crate) mod lifecycle;
 pub(crate) mod members;
 pub(crate) mod references;
@@ -39,7 +37,6 @@ use crate::store::job::Job;
 use crate::store::stores::{Peek, Stores};
 use crate::topic::Topics;
 use crate::transaction::prepared::Prepared;
-use postroad_model::compatibility::Compatibility;
 use postroad_model::definition::Noun;
 use postroad_model::id::{JobKey, JoinKey, ObjectKey, StoreKey};
 use postroad_model::pattern::BrokerPatterns;
@@ -107,8 +104,6 @@ pub(crate) struct State {
 
     // State that no record holds: the inputs of this start and of this turn.
     pub(crate) settings: BrokerSettings,
-    /// The value of `[broker] compatibility` in effect.
-    pub(crate) compatibility: Compatibility,
     pub(crate) now: Now,
     /// The cost of the current turn so far.
     pub(crate) turn: TurnBudget,
@@ -116,7 +111,7 @@ pub(crate) struct State {
 }
 
 impl State {
-    /// Call it after a change of the settings or of the compatibility.
+    /// Call it after a change of the settings.
     pub(crate) fn parse_patterns(&mut self) {
         self.runtime.patterns = BrokerPatterns::new(&self.settings);
     }

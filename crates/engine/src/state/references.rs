@@ -62,7 +62,7 @@ mod tests {
 
     #[test]
     fn a_join_without_its_channel_is_found() {
-        let mut engine = Engine::new(BrokerSettings::newest(), [7; 16]);
+        let mut engine = Engine::new(BrokerSettings::default(), [7; 16]);
         assert_eq!(engine.check_references(), Ok(()));
         let join = Record::JoinCreated {
             join: JoinKey(0),

@@ -1,7 +1,6 @@
 //! The state that no record holds: the condition of the process, its disk and its cluster, and its caches.
 
 use crate::ingest::copy::LatestExtras;
-use crate::state::level::NextLevel;
 use crate::state::members::Miscount;
 use crate::store::carry::Carry;
 use crate::store::index_memory::IndexMemory;
@@ -19,7 +18,7 @@ use std::sync::Arc;
 /// State that begins anew with each start.
 #[derive(Debug, Default)]
 pub(crate) struct Runtime {
-    /// Derived from `settings` and `compatibility` by `State::parse_patterns`.
+    /// Derived from `settings` by `State::parse_patterns`.
     pub(crate) patterns: BrokerPatterns,
     pub(crate) broker_name: Arc<str>,
     pub(crate) latest_extras: LatestExtras,
@@ -41,8 +40,8 @@ pub(crate) struct Runtime {
     pub(crate) selectors: Tally,
     /// The highest time of the system clock since the start. It stamps changes whose order other brokers compare.
     pub(crate) stamp_time: WallMs,
-    /// The reasons and the limit for raising the record level.
-    pub(crate) next_level: NextLevel,
+    /// The objects that a migration affects, until it is finished.
+    pub(crate) migration: crate::upgrade::Report,
     /// The configuration file is being applied.
     pub(crate) is_half_applied: bool,
     /// This start continues no clean stop.

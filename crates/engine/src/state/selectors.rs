@@ -1,17 +1,9 @@
 //! Selectors in the journal. One that does not parse must never act as "no filter": a purge would then delete every message.
 
-use crate::client::consume::parse_selector;
-use crate::state::State;
 use postroad_model::name::shorten;
-use postroad_model::refusal::{Code, Refusal};
 use postroad_model::settings::NamedObjectSettings;
 use postroad_record::{KeptReader, Record, Work};
 use postroad_selector::{Selector, SyntaxError};
-
-/// The record level from which all cluster members read `convert_string_expressions:`.
-const CONVERSION_LEVEL: u8 = 2;
-/// The same for `JMSDestination`.
-const DESTINATION_LEVEL: u8 = 3;
 
 /// A selector in the journal that this version can't parse.
 #[derive(Debug, thiserror::Error)]
@@ -21,28 +13,6 @@ const DESTINATION_LEVEL: u8 = 3;
 pub struct UnreadableSelector {
     selector: String,
     source: SyntaxError,
-}
-
-impl State {
-    /// Parses a selector that is about to be stored. It refuses syntax that a cluster member can't read.
-    pub(crate) fn storable_selector(&self, text: Option<&str>) -> Result<Option<Selector>, Refusal> {
-        let Some(selector) = parse_selector(text)? else { return Ok(None) };
-        let (syntax, level) = if self.level < CONVERSION_LEVEL && selector.converts_strings() {
-            ("convert_string_expressions:", CONVERSION_LEVEL)
-        } else if self.level < DESTINATION_LEVEL
-            && selector.identifiers().any(|name| &*name == "JMSDestination")
-            // The level may follow in the next step, because the syntax needs no new record.
-            && !(self.require_level(DESTINATION_LEVEL) || self.can_reach_level(DESTINATION_LEVEL))
-        {
-            ("JMSDestination", DESTINATION_LEVEL)
-        } else {
-            return Ok(Some(selector));
-        };
-        let text = format!(
-            "a stored selector with {syntax} requires record level {level}: upgrade all members of the cluster first"
-        );
-        Err(Refusal::new(Code::NotSupported, shorten(selector.source()), text))
-    }
 }
 
 /// Checks the selectors of a record that was read back, before it is applied.

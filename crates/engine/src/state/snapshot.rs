@@ -98,7 +98,7 @@ impl State {
             crate::store::unused::retiring(key, known.clone(), until).into_iter().for_each(visit);
         });
         sink.few(|visit| {
-            self.bridge_positions.visit(self.level, visit);
+            self.bridge_positions.visit(visit);
             self.federation.visit_routes(visit);
         });
         self.facts.visit(sink);

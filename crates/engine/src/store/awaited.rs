@@ -6,7 +6,6 @@
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
-use postroad_model::compatibility::Behaviour;
 use postroad_model::id::StoreKey;
 use postroad_record::Fact;
 
@@ -36,7 +35,7 @@ impl Storage {
     }
 
     const fn keeps_temporaries(&self) -> bool {
-        self.state.runtime.cluster.is_member && self.state.compatibility.has(Behaviour::RepliesWait)
+        self.state.runtime.cluster.is_member
     }
 
     /// Tells the other members that a temporary destination was created, or is deleted.

@@ -13,7 +13,6 @@ use crate::store::event_log::Hold;
 use crate::{federation, hooks};
 use bytes::Bytes;
 use postroad_model::address::{Address, Kind, Options};
-use postroad_model::compatibility::Behaviour;
 use postroad_model::definition::Right;
 use postroad_model::id::{EventId, JoinKey, StoreKey};
 use postroad_model::inherit::outlet_topic;
@@ -76,8 +75,7 @@ pub(crate) struct Cause {
 impl Broker {
     /// Whether the dead letters of non-persistent messages go to disk, too (DLQ-4).
     pub(crate) const fn writes_all_dead_letters(&self) -> bool {
-        self.storage.state.compatibility.has(Behaviour::DeadLettersOnDisk)
-            && !self.storage.state.runtime.disk.is_full
+        !self.storage.state.runtime.disk.is_full
     }
 
     /// Moves a delivered message of a queue to the dead-letter queue, in one step.
@@ -243,10 +241,9 @@ impl Broker {
         let mut before = event.extra.as_deref().cloned().unwrap_or_default();
         before.report = before.report.dead_lettered();
         let dead = Some(Box::new(self.storage.state.header(event, dest, cause)));
-        let state = &self.storage.state;
-        let is_new =
-            !state.stores[dead_store].is_queue() && state.compatibility.has(Behaviour::NewDeadEvents);
-        let extra = Arc::new(if is_new {
+        let extra = Arc::new(if self.storage.state.stores[dead_store].is_queue() {
+            Extra { origin: before.origin.or(origin), dead, ..before }
+        } else {
             // Several dead events may be of one event, so its origin can't identify them for joins and subscribers (HI-8).
             Extra {
                 origin: None,
@@ -257,8 +254,6 @@ impl Broker {
                 dead,
                 ..before
             }
-        } else {
-            Extra { origin: before.origin.or(origin), dead, ..before }
         });
         // A dead letter does not expire: evidence must not vanish (DLQ-4).
         let stays_on_disk = self.storage.state.bodies.on_disk(event.body) || self.writes_all_dead_letters();

@@ -12,7 +12,6 @@ use crate::storage::Storage;
 use crate::store::Store;
 use crate::store::awaited::{RECONNECT_MS, Wait};
 pub(crate) use postroad_engine_api::Maker;
-use postroad_model::compatibility::Behaviour;
 use postroad_model::id::StoreKey;
 use postroad_model::login::user_name;
 use postroad_model::name::check_queue_name;
@@ -205,9 +204,6 @@ impl Broker {
 
     /// The temporary destination that a link has made stays until its connection ends.
     pub(crate) fn keep_temporary(&mut self, link: Maker) {
-        if !self.storage.state.compatibility.has(Behaviour::AmqpLinkOptions) {
-            return;
-        }
         let store = match link {
             Maker::Producer(key) => self.clients.producers.get(key).and_then(Producer::store),
             Maker::Consumer(key) => self.clients.consumers.get(key).map(|consumer| consumer.store),

@@ -15,9 +15,12 @@
 
 pub(crate) mod expiry;
 pub(crate) mod identity;
+mod inject;
 pub(crate) mod leftover;
 pub(crate) mod lifetime;
 pub(crate) mod limits;
 pub(crate) mod matching;
 pub(crate) mod retry;
 pub(crate) mod view;
+
+pub(crate) use inject::inject;

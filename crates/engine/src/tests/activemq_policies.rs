@@ -142,7 +142,7 @@ fn what_expires_for_a_subscription_goes_to_its_expiry_queue() {
 #[test]
 fn topics_can_retain_each_publication() {
     check_with(
-        BrokerSettings { retain_topics: vec!["prices.>".to_owned()], ..BrokerSettings::newest() },
+        BrokerSettings { retain_topics: vec!["prices.>".to_owned()], ..BrokerSettings::default() },
         "publish topic://prices.eu 1 2
          publish topic://news 3
          consume A topic://#

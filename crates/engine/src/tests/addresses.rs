@@ -14,7 +14,7 @@ fn making() -> BrokerSettings {
         name: "here".into(),
         auto_create_queues: vec!["made.*".into()],
         auto_create_channels: vec!["#".into()],
-        ..BrokerSettings::newest()
+        ..BrokerSettings::default()
     }
 }
 

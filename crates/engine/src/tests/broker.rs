@@ -9,7 +9,6 @@ use crate::effect::{Annotations, Delivery, Effect, Publication, Resolved, Step, 
 use crate::store::totals::Tally;
 use crate::{Engine, Loaded, Now, OpenSession, Output, ProducerTarget, SessionRequest, StepBytes};
 use bytes::Bytes;
-use postroad_model::compatibility::Compatibility;
 use postroad_model::id::StoreKey;
 use postroad_model::message::Incoming;
 use postroad_model::refusal::Refusal;
@@ -157,12 +156,7 @@ impl Broker {
 
     /// The settings of a broker that a test says nothing about.
     pub(super) fn settings() -> BrokerSettings {
-        BrokerSettings { name: "here".into(), ..BrokerSettings::newest() }
-    }
-
-    /// The same for a test of an older release's behaviour.
-    pub(super) fn settings_at(compatibility: Compatibility) -> BrokerSettings {
-        BrokerSettings { compatibility: Some(compatibility), ..Self::settings() }
+        BrokerSettings { name: "here".into(), ..BrokerSettings::default() }
     }
 
     pub(super) fn with(settings: BrokerSettings) -> Self {
@@ -171,7 +165,6 @@ impl Broker {
 
     /// A broker whose identities are none of another one's.
     pub(super) fn salted(settings: BrokerSettings, salt: u16) -> Self {
-        assert!(settings.compatibility.is_some(), "start from BrokerSettings::newest()");
         let mut broker = Self {
             engine: Engine::new(settings.clone(), [salt.to_le_bytes()[0]; 16]),
             settings,
@@ -266,12 +259,6 @@ impl Broker {
     /// The digest of what is durable.
     pub(super) fn digest(&self) -> u64 {
         self.digest_of(&self.engine)
-    }
-
-    /// Acts as a cluster whose oldest member reads this record level, and returns the former level.
-    pub(super) fn set_level(&mut self, level: u8) -> u8 {
-        self.engine.set_readable_level(level);
-        std::mem::replace(&mut self.engine.broker.storage.state.level, level)
     }
 
     /// The digest of an engine whose messages lie in this broker's journal.

@@ -22,7 +22,7 @@ fn address() -> Address {
 
 /// A queue `q` whose failed messages wait a second, and a producer.
 fn queue() -> (Broker, String) {
-    let mut broker = Broker::with(BrokerSettings { name: "here".into(), ..BrokerSettings::newest() });
+    let mut broker = Broker::with(BrokerSettings { name: "here".into(), ..BrokerSettings::default() });
     broker.set_clock(|_| 1_000 * HOUR);
     let mut settings = QueueSettings::default();
     settings.redelivery.redelivery_delay = 1_000;

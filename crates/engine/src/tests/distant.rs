@@ -268,7 +268,7 @@ fn pair_with_first_use() -> Network {
             can_receive: true,
             ..Default::default()
         }],
-        ..BrokerSettings::newest()
+        ..BrokerSettings::default()
     };
     net.brokers[1] = Broker::salted(settings, 2);
     net.link(0, "b", 1, LinkSettings::default());

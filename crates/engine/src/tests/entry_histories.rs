@@ -11,7 +11,6 @@ use super::twins::network_with_leaves;
 use super::virtual_topics::configure;
 use crate::effect::Effect;
 use crate::federation::testing::talk;
-use postroad_model::compatibility::Compatibility;
 use postroad_model::definition::{Backoff, DestinationPattern, LinkSettings};
 use postroad_record::Record;
 use postroad_testkit::proves;
@@ -89,12 +88,8 @@ struct World {
 impl World {
     /// A line of brokers with `others` subscriptions that all of them fill.
     fn new(others: usize, setting: Setting) -> Self {
-        Self::at(others, setting, Compatibility::NEWEST)
-    }
-
-    fn at(others: usize, setting: Setting, compatibility: Compatibility) -> Self {
         let mut net = network_with_leaves(&vec![(0, None, 9), (1, None, 9)], 0);
-        configure(&mut net, "abc", |settings| settings.compatibility = Some(compatibility));
+        configure(&mut net, "abc", |_| ());
         let object = match setting {
             Setting::Wide => "news",
             Setting::Narrow => "own topic_string=news/x",
@@ -209,10 +204,7 @@ proptest! {
     #[test]
     fn a_broker_that_joins_subscriptions_loses_and_repeats_nothing(others in others(), deeds in prop::collection::vec(deed(), 5..30)) {
         let deeds = [&[Deed::Subscribe(0), Deed::Heal], &deeds[..]].concat();
-        // At 0.3, a broker joins a subscription without waiting for its earlier publications.
-        for compatibility in [Compatibility::NEWEST, Compatibility::V0_3] {
-            World::at(others, Setting::Narrow, compatibility).check(&deeds, false)?;
-        }
+        World::new(others, Setting::Narrow).check(&deeds, false)?;
     }
 
     #[test]

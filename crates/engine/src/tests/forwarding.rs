@@ -262,7 +262,7 @@ fn a_purge_is_repeated_only_where_that_was_asked_for() {
 
 #[test]
 fn events_that_leave_the_source_are_held_for_its_joins() {
-    let settings = BrokerSettings { name: "here".into(), spool_max_events: 4, ..BrokerSettings::newest() };
+    let settings = BrokerSettings { name: "here".into(), spool_max_events: 4, ..BrokerSettings::default() };
     check_with(
         settings.clone(),
         "channel a capacity=2 honour_capacity=false
@@ -310,7 +310,7 @@ fn events_that_leave_the_source_are_held_for_its_joins() {
 /// A join at the tail looks at nothing, so its cursor stays: what its neighbours have passed is not held for it.
 #[test]
 fn what_is_held_for_joins_goes_when_the_last_of_them_has_passed() {
-    let settings = BrokerSettings { name: "here".into(), spool_max_events: 4, ..BrokerSettings::newest() };
+    let settings = BrokerSettings { name: "here".into(), spool_max_events: 4, ..BrokerSettings::default() };
     let script = |channel: &str, passes: &str| {
         format!(
             "channel a {channel}
@@ -576,7 +576,7 @@ fn arrivals_that_are_gone_are_no_lag() {
 
 #[test]
 fn repeated_arrivals_are_held_up_to_the_same_limit() {
-    let settings = BrokerSettings { name: "here".into(), spool_max_events: 3, ..BrokerSettings::newest() };
+    let settings = BrokerSettings { name: "here".into(), spool_max_events: 3, ..BrokerSettings::default() };
     check_with(
         settings.clone(),
         "channel a publisher_dedupe=message-id

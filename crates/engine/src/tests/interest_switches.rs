@@ -5,7 +5,6 @@ use super::network::Network;
 use super::topic_filters::excluding;
 use super::virtual_topics::configure;
 use crate::admin::{Declared, InterestRequest, InterestView, PolicyRequest, Request, Response};
-use postroad_model::compatibility::{Behaviour, Compatibility};
 use postroad_model::definition::{Definition, PolicySettings, PolicyTarget};
 use postroad_model::inherit::{Inheritance, Inherits};
 use postroad_model::settings::{ChannelSettings, InterestRule, JoinSettings, Zone};
@@ -48,37 +47,32 @@ fn has_event(net: &Network, broker: usize, channel: &str) -> bool {
 }
 
 #[test]
-fn delivery_and_its_explanation_follow_both_settings_at_every_compatibility() {
-    for compatibility in Compatibility::ALL {
-        let is_topic = compatibility.has(Behaviour::ChannelsTakePublications);
-        let mut net = linked(&[(0, 1), (1, 2)]);
-        configure(&mut net, "abc", |settings| settings.compatibility = Some(compatibility));
-        let mut expected = Vec::new();
-        for (send, receive) in VALUES.into_iter().flat_map(|send| VALUES.map(|receive| (send, receive))) {
-            for subscribers in ["", "b", "c", "bc"] {
-                let name = format!("t{}", expected.len());
-                define(&mut net, 0, &name, send, None);
-                define(&mut net, 1, &name, None, receive);
-                define(&mut net, 2, &name, None, None);
-                play(&mut net, &format!("{subscribers}: object {name}::reader"));
-                let to_peer = match (send, receive) {
-                    (Some(true), Some(true)) => true,
-                    (None, None) => is_topic,
-                    _ => false,
-                };
-                let to_third = is_topic && send != Some(false) && receive != Some(true);
-                let arrives = [to_peer && subscribers.contains('b'), to_third && subscribers.contains('c')];
-                expected.push((name, arrives, format!("{compatibility} {send:?} {receive:?} {subscribers}")));
-            }
+fn delivery_and_its_explanation_follow_both_settings() {
+    let mut net = linked(&[(0, 1), (1, 2)]);
+    let mut expected = Vec::new();
+    for (send, receive) in VALUES.into_iter().flat_map(|send| VALUES.map(|receive| (send, receive))) {
+        for subscribers in ["", "b", "c", "bc"] {
+            let name = format!("t{}", expected.len());
+            define(&mut net, 0, &name, send, None);
+            define(&mut net, 1, &name, None, receive);
+            define(&mut net, 2, &name, None, None);
+            play(&mut net, &format!("{subscribers}: object {name}::reader"));
+            let to_peer = match (send, receive) {
+                (Some(true), Some(true)) | (None, None) => true,
+                _ => false,
+            };
+            let to_third = send != Some(false) && receive != Some(true);
+            let arrives = [to_peer && subscribers.contains('b'), to_third && subscribers.contains('c')];
+            expected.push((name, arrives, format!("{send:?} {receive:?} {subscribers}")));
         }
-        play(&mut net, "pass 7");
-        for (name, arrives, case) in expected {
-            play(&mut net, &format!("a: publish {name} 1"));
-            for (to, arrives) in (1..).zip(arrives) {
-                assert_eq!(has_event(&net, to, &name), arrives, "delivery to {to}: {case}");
-                assert_eq!(is_explained(&mut net, 0, &name, to), arrives, "the sender about {to}: {case}");
-                assert!(!arrives || is_explained(&mut net, to, &name, to), "the receiver {to}: {case}");
-            }
+    }
+    play(&mut net, "pass 7");
+    for (name, arrives, case) in expected {
+        play(&mut net, &format!("a: publish {name} 1"));
+        for (to, arrives) in (1..).zip(arrives) {
+            assert_eq!(has_event(&net, to, &name), arrives, "delivery to {to}: {case}");
+            assert_eq!(is_explained(&mut net, 0, &name, to), arrives, "the sender about {to}: {case}");
+            assert!(!arrives || is_explained(&mut net, to, &name, to), "the receiver {to}: {case}");
         }
     }
     proves("INT-19");
@@ -86,10 +80,9 @@ fn delivery_and_its_explanation_follow_both_settings_at_every_compatibility() {
 
 #[test]
 fn off_takes_precedence_over_zones_rules_and_remote_wildcard_subscribers() {
-    for (compatibility, is_zone) in Compatibility::ALL.into_iter().flat_map(|it| [(it, true), (it, false)]) {
+    for is_zone in [true, false] {
         let mut net = linked(&[(0, 1)]);
         configure(&mut net, "ab", |settings| {
-            settings.compatibility = Some(compatibility);
             if is_zone {
                 let members = vec!["a".into(), "b".into()];
                 settings.zone = Some(Zone { name: "z".into(), members, channels: vec!["#".into()] });
@@ -122,7 +115,6 @@ fn off_takes_precedence_over_zones_rules_and_remote_wildcard_subscribers() {
 #[test]
 fn publications_pass_through_a_broker_whose_channel_does_not_send() {
     let mut net = linked(&[(0, 1), (1, 2)]);
-    configure(&mut net, "abc", |settings| settings.compatibility = Some(Compatibility::NEWEST));
     define(&mut net, 1, "t", Some(false), None);
     play(
         &mut net,
@@ -171,7 +163,7 @@ fn shown(net: &mut Network, at: usize, channel: &str) -> InterestView {
     items.remove(0)
 }
 
-fn send_rule(channels: &str, value: bool) -> InterestRule {
+pub(super) fn send_rule(channels: &str, value: bool) -> InterestRule {
     let switched_off = if value { Vec::new() } else { vec!["can_send".into()] };
     InterestRule { channels: channels.into(), can_send: value, switched_off, ..Default::default() }
 }
@@ -179,41 +171,35 @@ fn send_rule(channels: &str, value: bool) -> InterestRule {
 #[test]
 fn the_own_value_wins_then_the_policy_the_most_specific_rule_and_the_defaults() {
     let layers = || VALUES.into_iter().flat_map(|one| VALUES.map(|other| (one, other)));
-    for compatibility in [Compatibility::V0_6, Compatibility::V0_7] {
-        for (rule, default) in layers() {
-            let mut net = linked(&[(0, 1)]);
-            configure(&mut net, "ab", |settings| settings.compatibility = Some(compatibility));
-            configure(&mut net, "a", |settings| {
-                settings.interest_rules =
-                    rule.into_iter().flat_map(|it| [send_rule("#", !it), send_rule("t/#", it)]).collect();
-                settings.defaults.channel.can_send = default == Some(true);
-                settings.defaults.switched_off =
-                    Vec::from_iter((default == Some(false)).then(|| "can_send".into()));
-            });
-            let file = Declared { defaults: net.brokers[0].settings.defaults.clone(), ..Declared::default() };
-            let request = PolicyRequest::Configure(file.into());
-            net.brokers[0].ask(Request::Policy(request)).unwrap();
-            play(&mut net, "b: consume W topic://t/#");
-            let mut arriving = Vec::new();
-            for (number, (own, policy)) in layers().enumerate() {
-                let name = format!("t/{number}");
-                let mut settings = PolicySettings::of(PolicyTarget::Channel, &name);
-                settings.values.insert("ttl".into(), 3_600_000.into());
-                settings.values.extend(policy.map(|it| ("can_send".into(), it.into())));
-                let definition = Definition::Policy(Box::new(settings));
-                net.brokers[0]
-                    .ask(Request::PutDefinition { name: format!("p{number}"), definition })
-                    .unwrap();
-                define(&mut net, 0, &name, own, None);
-                let inherited = rule.or(default).filter(|_| compatibility.has(Behaviour::InheritedOff));
-                let is_off = own.or(policy).or(inherited) == Some(false);
-                let case = format!("{compatibility} {own:?} {policy:?} {rule:?} {default:?}");
-                assert_eq!(shown(&mut net, 0, &name).switched_off.len(), usize::from(is_off), "{case}");
-                arriving.extend((!is_off).then(|| number.to_string()));
-                play(&mut net, &format!("pass 1\na: publish {name} {number}"));
-            }
-            play(&mut net, &format!("b: got W = {}", arriving.join(" ")));
+    for (rule, default) in layers() {
+        let mut net = linked(&[(0, 1)]);
+        configure(&mut net, "a", |settings| {
+            settings.interest_rules =
+                rule.into_iter().flat_map(|it| [send_rule("#", !it), send_rule("t/#", it)]).collect();
+            settings.defaults.channel.can_send = default == Some(true);
+            settings.defaults.switched_off =
+                Vec::from_iter((default == Some(false)).then(|| "can_send".into()));
+        });
+        let file = Declared { defaults: net.brokers[0].settings.defaults.clone(), ..Declared::default() };
+        let request = PolicyRequest::Configure(file.into());
+        net.brokers[0].ask(Request::Policy(request)).unwrap();
+        play(&mut net, "b: consume W topic://t/#");
+        let mut arriving = Vec::new();
+        for (number, (own, policy)) in layers().enumerate() {
+            let name = format!("t/{number}");
+            let mut settings = PolicySettings::of(PolicyTarget::Channel, &name);
+            settings.values.insert("ttl".into(), 3_600_000.into());
+            settings.values.extend(policy.map(|it| ("can_send".into(), it.into())));
+            let definition = Definition::Policy(Box::new(settings));
+            net.brokers[0].ask(Request::PutDefinition { name: format!("p{number}"), definition }).unwrap();
+            define(&mut net, 0, &name, own, None);
+            let is_off = own.or(policy).or(rule).or(default) == Some(false);
+            let case = format!("{own:?} {policy:?} {rule:?} {default:?}");
+            assert_eq!(shown(&mut net, 0, &name).switched_off.len(), usize::from(is_off), "{case}");
+            arriving.extend((!is_off).then(|| number.to_string()));
+            play(&mut net, &format!("pass 1\na: publish {name} {number}"));
         }
+        play(&mut net, &format!("b: got W = {}", arriving.join(" ")));
     }
     proves("INT-19");
 }

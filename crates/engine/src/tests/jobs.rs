@@ -14,7 +14,7 @@ use postroad_testkit::proves;
 
 /// A broker whose jobs remove three events a piece.
 fn small_pieces() -> BrokerSettings {
-    BrokerSettings { name: "here".into(), job_batch: 3, ..BrokerSettings::newest() }
+    BrokerSettings { name: "here".into(), job_batch: 3, ..BrokerSettings::default() }
 }
 
 /// A broker that runs only when a test says so.

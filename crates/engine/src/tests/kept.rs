@@ -154,26 +154,6 @@ fn a_broker_that_has_missed_a_rename_and_a_replacement_learns_the_new_name_from_
     at(&mut net, 2, "stored PAY = 1");
 }
 
-#[test]
-fn a_broker_without_rosters_passes_repeated_publications_on() {
-    let mut net = Network::new(&["a", "b", "c"]);
-    // As in a cluster with a member of an earlier release.
-    net.brokers[1].set_level(1);
-    net.link(0, "b", 1, LinkSettings::default());
-    net.link(1, "c", 2, LinkSettings::default());
-    at(&mut net, 2, SUBSCRIBE);
-    pass(&mut net, 2);
-    // The way loses the publication, so only its repeat can arrive.
-    net.brokers[0].ask(Request::DeleteDefinition { noun: Noun::Link, name: "b".into() }).unwrap();
-    pass(&mut net, 3);
-    at(&mut net, 0, "publish topic://t/x 1");
-    pass(&mut net, 3);
-    assert_eq!(net.brokers[0].engine.status().absent.len(), 1, "the operator is told what waits");
-    net.link(0, "b", 1, LinkSettings::default());
-    pass(&mut net, 10);
-    at(&mut net, 2, "got S = 1");
-}
-
 /// Carries out a request, and `between` its turns something else. The answer, and the number of turns.
 fn in_turns(
     broker: &mut Broker,

@@ -41,7 +41,7 @@ fn network(brokers: usize) -> Network {
             name: (*name).to_owned(),
             auto_create_queues: vec![">".into()],
             delete_unused_after: UNUSED_MS,
-            ..BrokerSettings::newest()
+            ..BrokerSettings::default()
         };
         settings.defaults.queue.dedupe.min_age = MIN_AGE_MS;
         *broker = Broker::salted(settings, salt);

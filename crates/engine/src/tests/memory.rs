@@ -14,7 +14,7 @@ const SENT: usize = 1_500;
 
 #[test]
 fn producers_get_no_credit_while_too_much_is_held() {
-    let settings = BrokerSettings { name: "here".into(), memory: 50_000, ..BrokerSettings::newest() };
+    let settings = BrokerSettings { name: "here".into(), memory: 50_000, ..BrokerSettings::default() };
     let mut broker = Broker::with(settings);
     let queue = Request::PutQueue { name: "q".into(), settings: QueueSettings::default(), force: true };
     broker.ask(queue).unwrap();
@@ -50,7 +50,7 @@ fn producers_get_no_credit_while_too_much_is_held() {
 
 #[test]
 fn what_one_client_leaves_in_memory_goes_to_the_disk_before_others_have_to_wait() {
-    let settings = BrokerSettings { name: "here".into(), memory: 50_000, ..BrokerSettings::newest() };
+    let settings = BrokerSettings { name: "here".into(), memory: 50_000, ..BrokerSettings::default() };
     let mut broker = Broker::with(settings);
     continue_with(
         &mut broker,

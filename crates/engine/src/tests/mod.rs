@@ -97,6 +97,7 @@ mod transit;
 mod turns;
 mod twin_topics;
 mod twins;
+mod upgrade;
 mod users;
 mod virtual_topics;
 mod wild;

@@ -90,7 +90,7 @@ impl Network {
     pub(super) fn with_leaves(names: &[&str], routers: usize) -> Self {
         let broker = |(salt, name): (u16, &&str)| {
             let leaf = usize::from(salt) > routers;
-            let settings = BrokerSettings { name: (*name).to_owned(), leaf, ..BrokerSettings::newest() };
+            let settings = BrokerSettings { name: (*name).to_owned(), leaf, ..BrokerSettings::default() };
             Broker::salted(settings, salt)
         };
         let brokers = (1..).zip(names).map(broker).collect();

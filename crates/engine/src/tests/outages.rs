@@ -8,7 +8,6 @@ use super::rerouting::{
     KEYS, bar, move_without_entry_broker, resolve, restart, square, square_over_b, stop, texts,
 };
 use super::twins::{network, network_with_leaves};
-use super::virtual_topics::at_0_3;
 use super::virtual_topics::configure;
 use crate::admin::{Disposal, NetworkRequest, Request, Retirement};
 use postroad_model::definition::{Definition, LinkSettings, Noun};
@@ -394,8 +393,8 @@ fn a_consumers_broker_that_has_restarted_delivers_its_backlog_without_its_links(
 
 #[test]
 fn a_backlog_stays_at_its_consumers_broker_across_a_restart() {
-    for ((settings, facts), is_strict) in KEYS.into_iter().flat_map(|key| [(key, false), (key, true)]) {
-        let mut net = if is_strict { star() } else { at_0_3(star()) };
+    for (settings, facts) in KEYS {
+        let mut net = star();
         play(&mut net, &format!("abcd: queue jobs {settings}\nc: consume C jobs credit=1"));
         play(&mut net, &format!("a: publish jobs 0..2{facts}\nc: got C = 0; ack C 0"));
         restart(&mut net, 2);

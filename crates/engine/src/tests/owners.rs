@@ -3,8 +3,6 @@
 use super::meaning::{linked, play, stuck};
 use super::network::Network;
 use super::script::continue_with;
-use super::virtual_topics::{at_0_3, configure};
-use postroad_model::compatibility::Compatibility;
 use postroad_model::definition::{Direction, LinkSettings};
 use postroad_testkit::proves;
 
@@ -16,12 +14,6 @@ pub(super) fn star() -> Network {
         net.link(1, name, spoke, LinkSettings { prefetch: 3, ..LinkSettings::default() });
     }
     play(&mut net, "pass 2");
-    net
-}
-
-/// Three brokers at the last compatibility at which a claim times out.
-fn at_0_6(mut net: Network) -> Network {
-    configure(&mut net, "abc", |settings| settings.compatibility = Some(Compatibility::V0_6));
     net
 }
 
@@ -241,20 +233,17 @@ fn messages_that_waited_for_a_consumer_go_to_the_sole_owner_first_when_it_leaves
 }
 
 #[test]
-fn a_choice_that_is_overdue_holds_up_later_messages_but_only_groups_at_0_3() {
-    let triangle = || linked(&[(0, 1), (0, 2), (1, 2)]);
-    for (mut net, early, late) in [(at_0_6(triangle()), "", "2 3"), (at_0_3(triangle()), "3", "2")] {
-        play(
-            &mut net,
-            "abc: queue jobs\nb: consume B jobs; publish jobs 0{group=h}\nb: got B = 0\na: consume A jobs; publish jobs 1{group=g}",
-        );
-        play(&mut net, "a: got A = 1; ack A 1; close A\npass 1");
-        (net.stalled, net.is_mute) = (Some(2), true);
-        play(
-            &mut net,
-            &format!("a: publish jobs 2{{group=g}} 3\npass 4\nb: got B = {early}\npass 8\nb: got B = {late}"),
-        );
-    }
+fn a_choice_that_is_overdue_holds_up_later_messages() {
+    let mut net = linked(&[(0, 1), (0, 2), (1, 2)]);
+    play(
+        &mut net,
+        "abc: queue jobs\nb: consume B jobs; publish jobs 0{group=h}\nb: got B = 0\na: consume A jobs; publish jobs 1{group=g}",
+    );
+    play(&mut net, "a: got A = 1; ack A 1; close A\npass 1");
+    (net.stalled, net.is_mute) = (Some(2), true);
+    play(&mut net, "a: publish jobs 2{group=g} 3\npass 12\nb: got B =");
+    net.stalled = None;
+    play(&mut net, "pass 2\nb: got B = 2 3");
 }
 
 #[test]
@@ -321,14 +310,6 @@ fn each_part_of_a_cut_network_has_an_owner_after_a_while_and_the_older_one_stays
     part(&mut net, false);
     play(&mut net, "pass 40\na: publish jobs 3; got A =\nb: got B = 3");
     proves("NET-1304");
-}
-
-#[test]
-fn at_0_6_a_broker_that_does_not_answer_holds_up_a_new_owner_for_ten_seconds() {
-    let mut net = at_0_6(linked(&[(0, 1), (0, 2)]));
-    play(&mut net, "abc: queue jobs; consume X jobs");
-    (net.stalled, net.is_mute) = (Some(2), true);
-    play(&mut net, "a: publish jobs 1{group=g} 2\npass 8\na: got X = 2\npass 3\na: got X = 1");
 }
 
 #[test]

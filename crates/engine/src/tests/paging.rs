@@ -9,7 +9,6 @@ use crate::admin::{Request, Response};
 use crate::{Command, Engine, Loaded, ProducerTarget};
 use postroad_amqp_codec::Value;
 use postroad_model::address::Address;
-use postroad_model::compatibility::Compatibility;
 use postroad_model::definition::LinkSettings;
 use postroad_model::settings::BrokerSettings;
 use postroad_testkit::proves;
@@ -374,10 +373,7 @@ fn a_consumer_that_waits_is_not_held_up_by_a_message_that_cannot_be_read() {
 
 #[test]
 fn what_expires_into_a_channel_with_publish_keys_is_read_first() {
-    // At 0.3, messages 4 and 5 expire while they are still scheduled.
-    let lifetimes = [(Compatibility::NEWEST, 1_200), (Compatibility::V0_3, 200)];
-    for ((compatibility, lifetime), away) in lifetimes.into_iter().flat_map(|it| [(it, ""), (it, "restart")])
-    {
+    for away in ["", "restart"] {
         for store in ["channel c", "queue c", "queue c expiry_queue=grave"] {
             let script = format!(
                 "channel grave publish_keys=[{{\"name\":\"k\"}}]
@@ -389,10 +385,10 @@ fn what_expires_into_a_channel_with_publish_keys_is_read_first() {
                  stored grave = 2 3
                  publish c 4{{k=2,ttl=100,delay=1000}} 5{{k=2,ttl=100,delay=1000}}
                  {away}
-                 wait {lifetime}
+                 wait 1200
                  stored grave = 2 5"
             );
-            check_with(Broker::settings_at(compatibility), &script);
+            check(&script);
         }
     }
     // Also when it could not be dead-lettered at first.

@@ -3,12 +3,7 @@
 use super::broker::Broker;
 use super::script::{continue_with, run_lines};
 use crate::admin::{Request, Response, SettingsView, StoreKind};
-use crate::engine::Engine;
-use crate::{Command, Output};
-use postroad_model::definition::{
-    AliasSettings, DestinationKind, Plain, PolicySettings, PolicyTarget, TemplateSettings,
-};
-use postroad_model::refusal::Code;
+use postroad_model::definition::{Plain, PolicySettings, PolicyTarget};
 use postroad_model::settings::QueueSettings;
 
 fn policy(pattern: &str, setting: &str, value: u64) -> Request {
@@ -63,45 +58,6 @@ fn a_new_ttl_expires_a_backlog_of_several_pages() {
     assert_eq!(depth(&broker), 10);
     broker.wait(4_001);
     assert_eq!(depth(&broker), 0);
-}
-
-#[test]
-fn below_level_3_nothing_about_policies_is_written() {
-    let mut settings = Broker::settings();
-    settings.defaults.queue.capacity = 5;
-    let (mut engine, now) = (Engine::new(settings, [1; 16]), Broker::new().now);
-    engine.recovered(false);
-    engine.bootstrap_at(now.wall, 2);
-    let limited = Request::PutQueue {
-        name: "b".into(),
-        settings: QueueSettings { max_bytes: 1, ..QueueSettings::default() },
-        force: false,
-    };
-    let mut out = Output::default();
-    let alias = AliasSettings {
-        target: "topic-object://t".into(),
-        kind: DestinationKind::Topic,
-        ..AliasSettings::default()
-    };
-    let template = TemplateSettings(QueueSettings { count_released: true, ..QueueSettings::default() });
-    let newer = [alias.wrap(), template.wrap()]
-        .map(|definition| Request::PutDefinition { name: "d".into(), definition });
-    for request in [queue("a".to_owned()), policy(">", "ttl", 1), limited].into_iter().chain(newer) {
-        engine.handle(now, Command::Admin { reply: 0, request: Box::new(request) });
-    }
-    while engine.run(now, 64) {}
-    engine.take_output(&mut out);
-    let refusals = out.effects.iter().filter_map(|(_, effect)| match effect {
-        crate::Effect::AdminReply { result, .. } => {
-            result.as_ref().as_ref().err().map(|refusal| refusal.code)
-        }
-        _ => None,
-    });
-    assert_eq!(refusals.collect::<Vec<_>>(), [Code::NotSupported; 4]);
-    let written: Vec<u8> = out.steps.iter().flat_map(|step| step.payload.clone()).collect();
-    assert!(
-        written.windows(8).any(|it| it == b"capacity") && !written.windows(11).any(|it| it == b"inheritance")
-    );
 }
 
 #[test]

@@ -8,7 +8,6 @@ use super::script::continue_with;
 use super::virtual_topics::configure;
 use crate::Mending;
 use crate::admin::{Disposal, NetworkRequest, Request, Retirement};
-use postroad_model::compatibility::Compatibility;
 use postroad_model::definition::{
     Definition, DestinationPattern, LinkSettings, PolicySettings, PolicyTarget,
 };
@@ -54,7 +53,6 @@ fn a_gap_delays_only_its_entry_broker_and_outlasts_a_restart() {
         }
         play(&mut net, "pass 40\nb: publish topic://t/x other\nc: got S = other");
         assert_eq!(blocked(&net, 2), 1);
-        assert_eq!(net.brokers[2].engine.oldest_release(), Compatibility::V0_7);
         assert!(stuck(&mut net, 2).iter().any(|line| line.starts_with("$held/")));
         enable(&mut net.brokers[0], "b", true);
         play(&mut net, "pass 5\nc: got S = 1 2");
@@ -108,17 +106,6 @@ fn beyond_the_limit_of_a_hold_publications_stay_at_the_neighbour() {
     assert_eq!(crate::federation::status(net.brokers[2].engine.state()).blocked[0].waiting, 10_000);
     enable(&mut net.brokers[0], "b", true);
     play(&mut net, &format!("pass 40\nc: got S = {}", numbers.join(" ")));
-}
-
-#[test]
-fn nothing_waits_beside_a_broker_below_compatibility_0_7() {
-    for older in ["a", "b", "c"] {
-        let mut net = linked(LINE);
-        configure(&mut net, older, |settings| settings.compatibility = Some(Compatibility::V0_6));
-        let mut net = with_gap(net);
-        enable(&mut net.brokers[0], "b", true);
-        play(&mut net, "pass 5\nc: got S = 2 1");
-    }
 }
 
 #[test]

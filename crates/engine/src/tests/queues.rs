@@ -477,7 +477,7 @@ fn addresses_are_made_by_first_use_where_that_is_on() {
         name: "here".into(),
         auto_create_queues: vec![">".into()],
         auto_create_channels: vec!["#".into()],
-        ..BrokerSettings::newest()
+        ..BrokerSettings::default()
     };
     check_with(
         settings,

@@ -71,7 +71,7 @@ impl Setup {
         for (salt, (broker, name)) in (1..).zip(net.brokers.iter_mut().zip(BROKERS)) {
             let auto_create_channels = vec!["#".into()];
             let settings =
-                BrokerSettings { name: name.into(), auto_create_channels, ..BrokerSettings::newest() };
+                BrokerSettings { name: name.into(), auto_create_channels, ..BrokerSettings::default() };
             *broker = Broker::salted(settings, salt);
             continue_with(broker, &format!("queue Sport\nstream Sport topic_string={name}"));
             for topic in TOPICS {

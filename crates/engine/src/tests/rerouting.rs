@@ -5,14 +5,12 @@ use super::network::Network;
 use super::owners::star;
 use super::script::{attempted, continue_with};
 use super::twins::network;
-use super::virtual_topics::{at_0_3, configure};
 use crate::admin::{LinkOrder, Request};
 use crate::command::{Command, FlowEvent};
 use crate::effect::Effect;
 use crate::federation::testing::Link;
 use crate::federation::testing::talk;
 use crate::federation::testing::{agreement, waits, withdraw_link};
-use postroad_model::compatibility::{Behaviour, Compatibility};
 use postroad_model::definition::LinkSettings;
 use postroad_testkit::proves;
 
@@ -109,20 +107,15 @@ fn messages_on_a_longer_route_are_not_overtaken_when_the_direct_link_returns() {
 }
 
 #[test]
-fn messages_in_doubt_with_an_owner_that_is_gone_delay_the_next_owner_except_at_0_3() {
-    let hub = || linked(&[(0, 1), (0, 2)]);
+fn messages_in_doubt_with_an_owner_that_is_gone_delay_the_next_owner() {
     for next in ["a", "c"] {
-        for (mut net, early, late) in [(hub(), "", "1 2"), (at_0_3(hub()), "2", "1")] {
-            play(
-                &mut net,
-                &format!("abc: queue jobs exclusive=true\nb: consume B jobs\n{next}: consume N jobs"),
-            );
-            send_in_vain(&mut net, "publish jobs 1");
-            bar(&mut net, [0, 1]);
-            play(&mut net, &format!("a: publish jobs 2\npass 7\n{next}: got N = {early}\nb: close B"));
-            net.barred = None;
-            play(&mut net, &format!("pass 70\n{next}: got N = {late}"));
-        }
+        let mut net = linked(&[(0, 1), (0, 2)]);
+        play(&mut net, &format!("abc: queue jobs exclusive=true\nb: consume B jobs\n{next}: consume N jobs"));
+        send_in_vain(&mut net, "publish jobs 1");
+        bar(&mut net, [0, 1]);
+        play(&mut net, &format!("a: publish jobs 2\npass 7\n{next}: got N =\nb: close B"));
+        net.barred = None;
+        play(&mut net, &format!("pass 70\n{next}: got N = 1 2"));
     }
 }
 
@@ -180,17 +173,15 @@ fn the_wait_for_a_relay_that_is_down_survives_a_restart() {
 }
 
 #[test]
-fn after_a_restart_messages_in_doubt_with_an_owner_that_is_gone_delay_the_next_owner_except_at_0_3() {
-    let exclusive = || triangle("exclusive=true");
-    for (mut net, early, late) in [(exclusive(), "", "1 2"), (at_0_3(exclusive()), "2", "1")] {
-        play(&mut net, "b: consume B jobs\nc: consume C jobs");
-        send_in_vain(&mut net, "publish jobs 1");
-        stop(&mut net, 1);
-        restart(&mut net, 0);
-        play(&mut net, &format!("a: publish jobs 2\npass 12\nc: got C = {early}\nb: close B"));
-        net.down = None;
-        play(&mut net, &format!("pass 70\nc: got C = {late}"));
-    }
+fn after_a_restart_messages_in_doubt_with_an_owner_that_is_gone_delay_the_next_owner() {
+    let mut net = triangle("exclusive=true");
+    play(&mut net, "b: consume B jobs\nc: consume C jobs");
+    send_in_vain(&mut net, "publish jobs 1");
+    stop(&mut net, 1);
+    restart(&mut net, 0);
+    play(&mut net, "a: publish jobs 2\npass 12\nc: got C =\nb: close B");
+    net.down = None;
+    play(&mut net, "pass 70\nc: got C = 1 2");
 }
 
 #[test]
@@ -335,26 +326,20 @@ fn a_local_consumer_waits_for_a_message_that_turns_out_to_be_at_the_relay() {
 }
 
 #[test]
-fn after_a_restart_of_the_sender_a_dead_owners_groups_wait_but_fail_over_at_0_3() {
-    for (net, early, late) in [(square(), "", "2 3 4"), (at_0_3(square()), "4", "2 3")] {
-        let mut net = over_b(
-        net,
+fn after_a_restart_of_the_sender_a_dead_owners_groups_wait() {
+    let mut net = over_b(square(),
         "abcd: queue jobs\nd: consume D jobs\nd: publish jobs 0{group=g}\nb: consume B jobs; publish jobs 0{group=h}
              a: publish jobs 1{group=g} 2{group=h}\nd: got D = 0 1\nb: got B = 0 2; ack B 0",
     );
-        restart(&mut net, 0);
-        play(&mut net, "pass 2");
-        send_in_vain(&mut net, "publish jobs 3{group=h}");
-        stop(&mut net, 1);
-        net.barred = None;
-        play(
-            &mut net,
-            &format!("pass 1\na: publish jobs 4{{group=h}}\npass 9\nd: got D = {early}\nb: close B"),
-        );
-        net.down = None;
-        play(&mut net, "pass 70");
-        assert_eq!(texts(&net, 3, "D")[2..].join(" "), format!("{early} {late}").trim());
-    }
+    restart(&mut net, 0);
+    play(&mut net, "pass 2");
+    send_in_vain(&mut net, "publish jobs 3{group=h}");
+    stop(&mut net, 1);
+    net.barred = None;
+    play(&mut net, "pass 1\na: publish jobs 4{group=h}\npass 9\nd: got D =\nb: close B");
+    net.down = None;
+    play(&mut net, "pass 70");
+    assert_eq!(texts(&net, 3, "D")[2..], ["2", "3", "4"]);
 }
 
 #[test]
@@ -624,24 +609,16 @@ fn a_full_queue_at_the_owner_does_not_delay_the_next_owner() {
 }
 
 #[test]
-fn an_urgent_addressed_message_overtakes_a_backlog_from_compatibility_0_4() {
-    for (compatibility, order) in [(Compatibility::V0_3, "1 2 3"), (Compatibility::NEWEST, "3 1 2")] {
-        let mut net = linked(&[(0, 1), (1, 2)]);
-        play(
-            &mut net,
-            "c: queue jobs max_priority=0; channel copies\na: channel events; join events->copies@c",
-        );
-        configure(&mut net, "abc", |settings| settings.compatibility = Some(compatibility));
-        let scope = Behaviour::TransmissionPriority.change().scope;
-        assert_eq!(net.brokers[1].engine.queues_in(scope), ["a", "c"]);
-        bar(&mut net, [1, 2]);
-        play(
-            &mut net,
-            "a: publish jobs@c 1 2; publish events 4{prio=0} 5{prio=9} 6\na: publish jobs@c 3{prio=9}",
-        );
-        net.barred = None;
-        play(&mut net, &format!("pass 9\nc: stored jobs = {order}; stored copies = 4 5 6"));
-    }
+fn an_urgent_addressed_message_overtakes_a_backlog() {
+    let mut net = linked(&[(0, 1), (1, 2)]);
+    play(&mut net, "c: queue jobs max_priority=0; channel copies\na: channel events; join events->copies@c");
+    bar(&mut net, [1, 2]);
+    play(
+        &mut net,
+        "a: publish jobs@c 1 2; publish events 4{prio=0} 5{prio=9} 6\na: publish jobs@c 3{prio=9}",
+    );
+    net.barred = None;
+    play(&mut net, "pass 9\nc: stored jobs = 3 1 2; stored copies = 4 5 6");
     proves("LNK-24");
 }
 

@@ -8,7 +8,6 @@ use super::script::{check, continue_with, stored};
 use crate::admin::{Request, Response, RightOn};
 use crate::{ConsumerSource, ConsumerSpec, Lifetime, ProducerTarget, TemporaryNode};
 use postroad_model::address::Address;
-use postroad_model::compatibility::Compatibility;
 use postroad_model::definition::{AuthoritySettings, BASE_TOPIC, Definition, LinkSettings, Right};
 use postroad_model::fields::Settings;
 use postroad_model::refusal::{Code, Refusal};
@@ -82,10 +81,6 @@ fn an_old_token_does_not_bring_back_its_groups() {
     assert!(token(&mut broker, "admin", 1) && token(&mut broker, "shops", 5));
     broker.crash();
     secure(&mut broker);
-    // Beside a member of 0.3, all tokens of a user share their groups.
-    let level = broker.set_level(2);
-    assert!(!token(&mut broker, "admin", 2) && token(&mut broker, "shops", 3));
-    broker.set_level(level);
     assert!(token(&mut broker, "admin", 2));
     assert_eq!(groups_of(&mut broker, "oauth:olga"), ["shops"]);
 }
@@ -100,22 +95,16 @@ fn groups_end_with_the_settings_that_gave_them() {
     }
     broker.ask(Request::SetCompanySources([("ldap:".to_owned(), vec!["ops".to_owned()])].into())).unwrap();
     assert_eq!(users.map(|user| groups_of(&mut broker, user).join(" ")), ["admin ops", "former", ""]);
-    broker.set_level(1);
-    assert_eq!(admit(&mut broker, "ldap:new", &[]).unwrap_err().code, Code::NotSupported);
 }
 
 #[test]
-fn a_bridge_may_do_everything_and_needs_members_that_know_bridges() {
+fn a_bridge_may_do_everything() {
     let mut broker = check("");
     secure(&mut broker);
     let put = || {
         let bridge = r#"{"bridge": {"address": ["amqp://far"], "send": [{"from": "topic://t"}]}}"#;
         Request::PutDefinition { name: "far".into(), definition: serde_json::from_str(bridge).unwrap() }
     };
-    let level = broker.set_level(1);
-    assert_eq!(broker.ask(put()).unwrap_err().code, Code::NotSupported);
-    assert_eq!(broker.engine.status().named_objects, 0);
-    broker.set_level(level);
     broker.ask(put()).unwrap();
     let state = broker.engine.state();
     assert_eq!(state.objects.len(), 1);
@@ -331,31 +320,26 @@ fn a_denied_topic_stops_addressed_messages_in_both_directions() {
 
 #[test]
 fn a_denied_publication_that_is_resent_after_a_crash_is_one_dead_letter() {
-    // Only the later value writes the dead letters of non-persistent messages.
-    for compatibility in [Compatibility::V0_3, Compatibility::NEWEST] {
-        let mut net = Network::new(&["a", "b"]);
-        net.brokers[1].settings.compatibility = Some(compatibility);
-        net.crash(1);
-        secure(&mut net.brokers[1]);
-        entry(&mut net.brokers[1], "user:link", "", &[Right::Send, Right::Receive], &[]);
-        entry(&mut net.brokers[1], "user:link", "topic:t.>", &[], &[Right::Send]);
-        continue_with(&mut net.brokers[1], "consume S topic://# durable=S credit=9");
-        net.link(0, "b", 1, LinkSettings::default());
-        pass(&mut net, 2);
-        continue_with(&mut net.brokers[0], "publish topic://open 1{mem}");
-        pass(&mut net, 2);
-        continue_with(&mut net.brokers[1], "got S = 1");
-        continue_with(&mut net.brokers[0], "publish topic://t.x 2{mem}");
-        // The crash comes before the confirmation leaves.
-        while stored(&mut net.brokers[1], "DLQ").unwrap().is_empty() {
-            assert!(net.step_all(), "the publication arrives");
-        }
-        net.crash(1);
-        net.cut();
-        secure(&mut net.brokers[1]);
-        pass(&mut net, 60);
-        continue_with(&mut net.brokers[0], "publish topic://t.x 3{mem}");
-        pass(&mut net, 2);
-        continue_with(&mut net.brokers[1], "stored DLQ = 2 3");
+    let mut net = Network::new(&["a", "b"]);
+    secure(&mut net.brokers[1]);
+    entry(&mut net.brokers[1], "user:link", "", &[Right::Send, Right::Receive], &[]);
+    entry(&mut net.brokers[1], "user:link", "topic:t.>", &[], &[Right::Send]);
+    continue_with(&mut net.brokers[1], "consume S topic://# durable=S credit=9");
+    net.link(0, "b", 1, LinkSettings::default());
+    pass(&mut net, 2);
+    continue_with(&mut net.brokers[0], "publish topic://open 1{mem}");
+    pass(&mut net, 2);
+    continue_with(&mut net.brokers[1], "got S = 1");
+    continue_with(&mut net.brokers[0], "publish topic://t.x 2{mem}");
+    // The crash comes before the confirmation leaves.
+    while stored(&mut net.brokers[1], "DLQ").unwrap().is_empty() {
+        assert!(net.step_all(), "the publication arrives");
     }
+    net.crash(1);
+    net.cut();
+    secure(&mut net.brokers[1]);
+    pass(&mut net, 60);
+    continue_with(&mut net.brokers[0], "publish topic://t.x 3{mem}");
+    pass(&mut net, 2);
+    continue_with(&mut net.brokers[1], "stored DLQ = 2 3");
 }

@@ -8,7 +8,6 @@ use crate::ProducerTarget;
 use crate::admin::StoreKind;
 use postroad_amqp_codec::Value;
 use postroad_model::address::Address;
-use postroad_model::compatibility::Compatibility;
 use postroad_model::settings::BrokerSettings;
 use postroad_testkit::proves;
 use proptest::prelude::*;
@@ -198,30 +197,6 @@ fn life_counts_from_the_end_of_the_delay() {
     );
     // A ttl of the store counts from the time at which the event is there.
     check("channel c ttl=50\npublish c a{delay=100}\nwait 149\nstored c = a\nwait 1\nstored c =");
-}
-
-#[test]
-fn life_counts_from_sending_at_0_3() {
-    let check = |script| check_with(Broker::settings_at(Compatibility::V0_3), script);
-    check(
-        "queue grave
-         queue q expiry_queue=grave
-         publish q long{delay=100,ttl=150} short{delay=100,ttl=50}
-         scheduled q = short long
-         wait 49
-         stored grave =
-         wait 1
-         stored grave = short
-         wait 50
-         stored q = long
-         wait 50
-         stored q =
-         stored grave = short long
-         view q expired_total=2",
-    );
-    check(
-        "queue q\npublish q a{delay=100,ttl=50}\nwait 50\nstored q =\nview q expired_total=1 bytes=0 scheduled=0",
-    );
 }
 
 #[test]

@@ -1,8 +1,7 @@
 //! Shared named objects and shared subscriptions (SH).
 
 use super::broker::Broker;
-use super::script::{check, check_with, continue_with};
-use postroad_model::compatibility::Compatibility;
+use super::script::{check, continue_with};
 use postroad_testkit::proves;
 
 #[test]
@@ -212,22 +211,19 @@ fn a_purge_of_the_channel_reaches_shared_objects() {
 
 #[test]
 fn objects_of_one_active_consumer_hand_over() {
-    for (kind, compatibility) in [("serial", Compatibility::V0_3), ("priority", Compatibility::NEWEST)] {
-        let script = format!(
-            "channel c
-             object c::s type={kind}
-             consume A c::s
-             consume B c::s
-             consume C c::s
-             publish c 1..4
+    check(
+        "channel c
+             object c::s type=priority
+         consume A c::s
+         consume B c::s
+         consume C c::s
+         publish c 1..4
              got A = 1..4
              got B =
              detach A
              got B = 1..4
-             got C ="
-        );
-        check_with(Broker::settings_at(compatibility), &script);
-    }
+             got C =",
+    );
     proves("objects:T10");
 }
 

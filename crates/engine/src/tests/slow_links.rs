@@ -1,18 +1,15 @@
-//! A claim outwaits a slow link. Below compatibility 0.7, it does not wait for a broker that hangs (NET-1304).
+//! A claim outwaits a slow link. It waits for a broker that hangs, too (NET-1304).
 
 use super::meaning::{linked, play};
 use super::network::Network;
 use super::rerouting::{blocked, resolve, texts};
-use super::virtual_topics::configure;
 use crate::federation::testing::new_peers;
-use postroad_model::compatibility::Compatibility;
 use postroad_model::definition::LinkSettings;
 
 /// A row of brokers. Messages 1 and 2 of `a` are at the last one, whose consumer has left, and whose line now has a backlog of other
 /// messages. Then `a` claims the queue.
-fn claim_behind_backlog(length: usize, compatibility: Compatibility) -> Network {
+fn claim_behind_backlog(length: usize) -> Network {
     let mut net = linked(&Vec::from_iter((1..length).map(|to| (to - 1, to))));
-    configure(&mut net, &"abcd"[..length], |settings| settings.compatibility = Some(compatibility));
     let last = ["a", "b", "c", "d"][length - 1];
     play(&mut net, &format!("a{last}: queue jobs exclusive=true; queue bulk\na: consume X bulk"));
     play(&mut net, &format!("{last}: consume L jobs credit=0\na: publish jobs 1 2\n{last}: close L\npass 2"));
@@ -34,10 +31,8 @@ fn trickle(net: &mut Network, seconds: usize) {
 
 #[test]
 fn a_claim_waits_for_an_answer_behind_a_backlog_on_any_link() {
-    for (length, compatibility) in
-        (2..=4).flat_map(|it| [(it, Compatibility::V0_6), (it, Compatibility::V0_7)])
-    {
-        let mut net = claim_behind_backlog(length, compatibility);
+    for length in 2..=4 {
+        let mut net = claim_behind_backlog(length);
         trickle(&mut net, 35);
         play(&mut net, "a: got A =");
         net.stalled = None;
@@ -47,21 +42,8 @@ fn a_claim_waits_for_an_answer_behind_a_backlog_on_any_link() {
 }
 
 #[test]
-fn a_claim_waits_ten_seconds_for_a_link_that_carries_nothing() {
-    let mut net = claim_behind_backlog(2, Compatibility::V0_6);
-    play(&mut net, "pass 9\na: got A =\npass 2\na: got A = 3");
-}
-
-#[test]
-fn a_claim_ends_if_a_slow_link_stops() {
-    let mut net = claim_behind_backlog(2, Compatibility::V0_6);
-    trickle(&mut net, 8);
-    play(&mut net, "pass 10\na: got A =\npass 60\na: got A = 3");
-}
-
-#[test]
 fn a_claim_waits_for_a_silent_broker_with_an_alarm_until_an_operator_ends_it() {
-    let mut net = claim_behind_backlog(2, Compatibility::V0_7);
+    let mut net = claim_behind_backlog(2);
     play(&mut net, "pass 40\na: got A =");
     assert_eq!(blocked(&net, 0).len(), 1);
     resolve(&mut net, 0, "b");
@@ -71,22 +53,18 @@ fn a_claim_waits_for_a_silent_broker_with_an_alarm_until_an_operator_ends_it() {
 
 #[test]
 fn ordered_messages_wait_for_the_routing_entries_of_a_peer_that_has_just_connected() {
-    for (compatibility, early, late) in [(Compatibility::V0_6, "1", ""), (Compatibility::V0_7, "", "1")] {
-        let mut net = linked(&[(0, 1)]);
-        configure(&mut net, "ab", |settings| settings.compatibility = Some(compatibility));
-        play(&mut net, "ab: queue jobs exclusive=true\nb: consume B jobs\npass 2");
-        (net.stalled, net.is_mute) = (Some(1), true);
-        net.cut();
-        play(&mut net, &format!("pass 2\na: publish jobs 1\npass 20\nb: got B = {early}"));
-        net.stalled = None;
-        play(&mut net, &format!("pass 2\nb: got B = {late}"));
-    }
+    let mut net = linked(&[(0, 1)]);
+    play(&mut net, "ab: queue jobs exclusive=true\nb: consume B jobs\npass 2");
+    (net.stalled, net.is_mute) = (Some(1), true);
+    net.cut();
+    play(&mut net, "pass 2\na: publish jobs 1\npass 20\nb: got B =");
+    net.stalled = None;
+    play(&mut net, "pass 2\nb: got B = 1");
 }
 
 #[test]
 fn the_wait_for_a_new_peer_is_reported_and_ends_by_timeout_or_by_an_operator() {
     let mut net = linked(&[(0, 1)]);
-    configure(&mut net, "ab", |settings| settings.compatibility = Some(Compatibility::V0_7));
     play(&mut net, "ab: queue jobs exclusive=true\nab: queue timed exclusive=true order_timeout=30000");
     play(&mut net, "b: consume B jobs\nb: consume T timed\npass 2");
     (net.stalled, net.is_mute) = (Some(1), true);
@@ -106,7 +84,6 @@ fn the_wait_for_a_new_peer_is_reported_and_ends_by_timeout_or_by_an_operator() {
 fn a_claim_waits_for_a_new_peer_that_is_known_only_from_other_brokers() {
     for is_resolved in [false, true] {
         let mut net = Network::new(&["a", "b", "c", "d"]);
-        configure(&mut net, "abcd", |settings| settings.compatibility = Some(Compatibility::V0_7));
         net.link(0, "b", 1, LinkSettings::default());
         net.link(1, "c", 2, LinkSettings::default());
         play(&mut net, "acd: queue jobs exclusive=true\npass 2\nc: consume C jobs credit=0\npass 2");

@@ -1,10 +1,9 @@
 //! Selectors in the journal: every cluster member must be able to read them, and none may turn into "no filter".
 
 use super::broker::Broker;
-use super::script::{attempted, continue_with};
+use super::script::continue_with;
 use crate::{Engine, ReplayError};
 use postroad_model::id::{JobKey, JoinKey, ObjectKey, StoreKey};
-use postroad_model::refusal::Code;
 use postroad_model::settings::{JoinSettings, NamedObjectSettings};
 use postroad_record::{FramePlace, MadeBy, Owner, Record, Work};
 
@@ -55,34 +54,4 @@ fn replay_stops_at_a_selector_that_does_not_parse() {
 fn a_blank_stored_selector_means_no_filter() {
     let script = "channel c\nobject c::o selector=\" \"\npublish c 1\ncrash\npublish c 2\nowed c::o = 1 2";
     continue_with(&mut Broker::new(), script);
-}
-
-#[test]
-fn new_syntax_is_stored_only_when_all_members_read_it() {
-    const SELECTOR: &str = "\"a IS NULL OR (convert_string_expressions: size > 5)\"";
-    for line in [
-        "object c::new selector=",
-        "join c->other filter=",
-        "alter c->q filter=",
-        "purge q filter=",
-        "purge c::shared filter=",
-        "consume A c durable=S selector=",
-        "consume A c::shared selector=",
-        "subscription S topic=a/# to=q selector=",
-    ] {
-        let mut broker = Broker::new();
-        continue_with(
-            &mut broker,
-            "channel c\nqueue q\nqueue other\njoin c->q\nobject c::shared type=shared",
-        );
-        let level = broker.set_level(1);
-        assert_eq!(
-            attempted(&mut broker, &format!("{line}{SELECTOR}")).unwrap_err().code,
-            Code::NotSupported,
-            "{line}"
-        );
-        attempted(&mut broker, &format!("consume B q selector={SELECTOR}")).unwrap();
-        broker.set_level(level);
-        continue_with(&mut broker, &format!("{line}{SELECTOR}"));
-    }
 }

@@ -3,8 +3,6 @@
 use super::broker::Broker;
 use super::meaning::{linked, play};
 use super::script::{check, continue_with};
-use super::virtual_topics::configure;
-use postroad_model::compatibility::Compatibility;
 use postroad_model::settings::BrokerSettings;
 use postroad_testkit::proves;
 
@@ -61,17 +59,15 @@ fn an_idle_channel_stays_while_there_is_memory() {
 
 #[test]
 fn a_defined_channel_takes_the_publications_of_linked_brokers() {
-    for (compatibility, at_a, at_b, got) in [
-        (Compatibility::NEWEST, "queue q", "channel t", "1"),
-        (Compatibility::NEWEST, "channel t", "channel t", "1"),
-        (Compatibility::V0_4, "channel t", "channel t", ""),
-        (Compatibility::NEWEST, "channel t", "channel t can_send=true", ""),
-        (Compatibility::NEWEST, "channel t; join t->t@b", "channel t", "1"),
-        (Compatibility::NEWEST, "channel t; join t->queue://audit@b", "queue audit; channel t", "1"),
-        (Compatibility::NEWEST, "channel t; join t->t@b filter=\"color = 'R'\"", "channel t", ""),
+    for (at_a, at_b, got) in [
+        ("queue q", "channel t", "1"),
+        ("channel t", "channel t", "1"),
+        ("channel t", "channel t can_send=true", ""),
+        ("channel t; join t->t@b", "channel t", "1"),
+        ("channel t; join t->queue://audit@b", "queue audit; channel t", "1"),
+        ("channel t; join t->t@b filter=\"color = 'R'\"", "channel t", ""),
     ] {
         let mut net = linked(&[(0, 1)]);
-        configure(&mut net, "ab", |settings| settings.compatibility = Some(compatibility));
         let script = format!(
             "b: {at_b}; consume S topic://t\na: {at_a}\npass 3\na: publish topic://t 1\npass 3\nb: got S = {got}"
         );

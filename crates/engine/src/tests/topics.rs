@@ -171,20 +171,6 @@ fn the_default_stream_is_there_without_set_up() {
 }
 
 #[test]
-fn options_that_a_member_would_lose_are_not_recorded() {
-    for (level, expected) in [(1, (false, None)), (2, (true, Some(true)))] {
-        let mut broker = check("queue R");
-        broker.set_level(level);
-        let register =
-            "command SYSTEM.BROKER.CONTROL.QUEUE RegSub Topic=a QName=R RegOpt=Pers RegOpt=InformIfRet";
-        attempt(&mut broker, register);
-        let topics =
-            broker.engine.state().objects.values().find_map(|object| object.settings.topics.as_ref());
-        assert_eq!(topics.map(|topics| (topics.marks_retained, topics.persistence)), Some(expected));
-    }
-}
-
-#[test]
 fn each_stream_has_topics_of_its_own() {
     check(
         "stream Sport

@@ -4,7 +4,6 @@ use super::meaning::{linked, play};
 use super::network::Network;
 use super::owners::part;
 use crate::admin::Request;
-use postroad_model::compatibility::Compatibility;
 use postroad_model::definition::{Definition, DestinationPattern, LinkSettings};
 use postroad_model::settings::{BrokerSettings, VirtualTopicRule};
 use postroad_testkit::proves;
@@ -33,13 +32,6 @@ pub(super) fn configure(net: &mut Network, brokers: &str, change: impl Fn(&mut B
     }
     net.cut();
     play(net, "pass 6");
-}
-
-/// Restarts all brokers at compatibility 0.3, for a test of that release's behaviour.
-pub(super) fn at_0_3(mut net: Network) -> Network {
-    let names = &"abcdef"[..net.brokers.len()];
-    configure(&mut net, names, |settings| settings.compatibility = Some(Compatibility::V0_3));
-    net
 }
 
 fn add_rule(net: &mut Network, brokers: &str, rule: &VirtualTopicRule) {
@@ -215,8 +207,10 @@ fn a_full_queue_makes_a_dead_letter_and_holds_up_no_other_queue() {
 #[test]
 fn brokers_get_the_rule_one_by_one_without_loss_or_duplicates() {
     for order in ["abc", "cba", "bca"] {
-        let mut net = at_0_3(linked(LINE));
-        run(&mut net, "c: consume C Q from=VirtualTopic.t; close C\npass 2");
+        let mut net = linked(LINE);
+        configure(&mut net, "abc", |settings| settings.has_virtual_topics = false);
+        configure(&mut net, "c", |settings| settings.has_virtual_topics = true);
+        run(&mut net, "c: consume C Q; close C\npass 2");
         let mut number = 10;
         let mut publish = |net: &mut Network| {
             for broker in ["a", "b", "c"] {
@@ -228,7 +222,7 @@ fn brokers_get_the_rule_one_by_one_without_loss_or_duplicates() {
             publish(&mut net);
             part(&mut net, true);
             publish(&mut net);
-            add_rule(&mut net, broker, &VirtualTopicRule::default());
+            configure(&mut net, broker, |settings| settings.has_virtual_topics = true);
             publish(&mut net);
             part(&mut net, false);
             play(&mut net, "pass 70");
@@ -243,13 +237,6 @@ fn brokers_get_the_rule_one_by_one_without_loss_or_duplicates() {
         assert!(!asks_for_topic(&net, 2));
     }
     proves("VT-8");
-}
-
-#[test]
-fn without_rules_each_broker_with_a_consumer_makes_its_own_copies_as_in_0_3() {
-    let mut net = at_0_3(linked(LINE));
-    run(&mut net, "bc: consume C Q from=VirtualTopic.t; close C\npass 2\na: publish T 1\nbc: stored Q = 1");
-    assert!(!net.brokers[0].engine.broker.storage.state.queues.contains_key("Consumer.x.VirtualTopic.t"));
 }
 
 #[test]

@@ -7,9 +7,8 @@ use crate::admin::{ConsoleRequest, Request, TransactionRequest};
 use crate::{Command, ConnId, ProducerTarget, XaOrder, Xid};
 use postroad_model::address::Address;
 use postroad_model::annotations::Repeat;
-use postroad_model::definition::{AuthoritySettings, Definition, DestinationPattern, LinkSettings, Right};
+use postroad_model::definition::{AuthoritySettings, Definition, Right};
 use postroad_model::message::Incoming;
-use postroad_model::refusal::Code;
 use postroad_model::settings::{BrokerSettings, Limit, UserLimits};
 use postroad_testkit::proves;
 
@@ -195,19 +194,6 @@ fn repeats_keep_to_the_rate_of_their_user_and_end_with_its_right() {
         broker.wait(2_000);
         assert_eq!(broker.engine.state().store_index.scheduled, 0, "{to}");
     }
-}
-
-#[test]
-fn new_patterns_with_dots_wait_until_all_members_know_them() {
-    let mut broker = Broker::new();
-    let stored = Definition::Authority(AuthoritySettings { own: true, ..entry("", "A.>", Right::Send) });
-    broker.ask(put("OLD", stored.clone())).unwrap();
-    broker.set_level(1);
-    broker.ask(put("OLD", stored.clone())).unwrap();
-    assert_eq!(broker.ask(put("NEW", stored)).unwrap_err().code, Code::NotSupported);
-    let link =
-        LinkSettings { exclude: vec![DestinationPattern::topic("+/$dots/A.>")], ..LinkSettings::default() };
-    assert!(broker.engine.state().check_members_read("L", &Definition::Link(Box::new(link))).is_err());
 }
 
 #[test]

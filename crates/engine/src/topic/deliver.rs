@@ -249,11 +249,10 @@ fn put_publication(broker: &mut Broker, topics: &TopicReader, event: &StoredEven
         let text = format!("message loop at '{}': change the subscription's destination", topics.to);
         return Err(Refusal::new(Code::RouteLoop, topics.to.clone(), text));
     }
-    // A message of an OpenWire client has an id that ActiveMQ recognises. Without rules the copies keep their own ids, as in 0.3.
+    // A message of an OpenWire client has an id that ActiveMQ recognises.
     let state = &broker.storage.state;
     if topics.virtual_role.is_some()
         && state.federation.has_activemq()
-        && !virtual_topic::rules(state).is_empty()
         && state.bodies.get(event.body).is_none_or(|message| !message.is_single_of_openwire())
     {
         provenance.set_copied_publication(log.origin_of(event));

@@ -60,7 +60,7 @@ pub(crate) fn take_out(broker: &mut Broker, log: StoreKey, latest: &[EventId], w
     broker.take_out(log, latest, why);
 }
 
-/// Applies a lowered `retain_count` to all topics. Releases before 0.6 expect one publication for each.
+/// Applies a lowered `retain_count` to all topics.
 pub(crate) fn trim(broker: &mut Broker) {
     let state = &broker.storage.state;
     let Some(log) = state.fanout.retained else { return };

@@ -294,16 +294,7 @@ impl Coordinator<'_> {
         }
         self.write_deferred(&mut held.transaction);
         let branch = Box::new(prepared::durable_part(&mut self.broker.storage, &held.transaction, stamp));
-        let record = Record::Prepared { xid: xid.clone(), branch };
-        if record.level() > self.broker.state().level {
-            self.undo_held(held, true);
-            let text = format!(
-                "XA requires record level {}: upgrade all members of the cluster first",
-                record.level()
-            );
-            return Err((XaError::RolledBack, text));
-        }
-        self.broker.storage.record(record, true);
+        self.broker.storage.record(Record::Prepared { xid: xid.clone(), branch }, true);
         self.broker.transactions.hold(xid, held.transaction, held.askers);
         Ok(XaAnswer::Done)
     }

@@ -336,16 +336,6 @@ impl BridgeSettings {
         added.map(|(rule, key)| (key.clone(), removed_from(&rule.from))).collect()
     }
 
-    /// Whether it has a setting that release 0.3 does not know.
-    #[must_use]
-    pub fn needs_level_3(&self) -> bool {
-        self.alpn.is_some()
-            || self.virtual_host.is_some()
-            || self.server_name.is_some()
-            || self.send.iter().chain(&self.fetch).any(|rule| rule.rate.is_some())
-            || self.topics.iter().any(|topics| topics.rate.is_some())
-    }
-
     fn bad_name(&self) -> Option<Fault> {
         if self.virtual_host.is_some() && self.speaks() != BridgeProtocol::Amqp {
             return Some(Fault::new(

@@ -198,22 +198,6 @@ impl LinkLimits {
         is_excluded.then(|| DestinationPattern::topic(&stream))
     }
 
-    /// Whether `exclude` stops a destination. It stops the queue of a subscription if it may match one of its topics.
-    #[must_use]
-    pub fn excludes(&self, kind: DestinationKind, name: &str) -> bool {
-        let topics = if kind == DestinationKind::Topic { Some(name) } else { topics_of_queue(name) };
-        if topics.is_some_and(|it| self.excludes_by_stream(it)) {
-            return true;
-        }
-        self.exclude.iter().any(|entry| match (kind, topics_of_queue(name)) {
-            (DestinationKind::Topic, _) => entry.matches(kind, without_stream(name)),
-            (DestinationKind::Queue, None) => entry.matches(kind, name),
-            (DestinationKind::Queue, Some(filter)) => {
-                entry.kind == DestinationKind::Topic && may_meet(&entry.pattern, without_stream(filter))
-            }
-        })
-    }
-
     /// Whether any queue or topic may both leave over this link and pass the `inbound` rules of the other end. In doubt one may.
     #[must_use]
     pub fn may_send_through(&self, inbound: &Rules) -> bool {

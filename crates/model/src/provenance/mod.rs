@@ -122,9 +122,4 @@ impl Provenance {
     pub const fn entry_count(&self) -> usize {
         self.0.len()
     }
-
-    /// Keeps the last `count` entries, for a peer that relays no more.
-    pub fn keep_last(&mut self, count: usize) {
-        self.0.drain(..self.0.len().saturating_sub(count));
-    }
 }

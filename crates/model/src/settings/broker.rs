@@ -1,7 +1,6 @@
 //! Settings of the broker as a whole.
 
 use super::{ChannelSettings, DeadLetterRule, NamedObjectSettings, QueueSettings, UserLimits};
-use crate::compatibility::Compatibility;
 use serde::{Deserialize, Serialize};
 
 /// Where an address or a definition leads when it names no kind (ADR-6).
@@ -64,14 +63,6 @@ pub struct Defaults {
     /// Those of the channels' `can_send` and `can_receive` that are written as false.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub switched_off: Vec<String>,
-}
-
-impl Defaults {
-    /// Whether they use a setting that cluster members below level 3 do not know.
-    #[must_use]
-    pub const fn need_level_3(&self) -> bool {
-        self.queue.need_level_3() || self.named_object.need_level_3() || self.channel.max_bytes > 0
-    }
 }
 
 /// Where replies go to a queue that a request names without a broker (RPL-1).
@@ -139,8 +130,6 @@ pub struct InterestRule {
 pub struct BrokerSettings {
     /// The broker's own name, unique in its network.
     pub name: String,
-    /// The release whose behaviour the broker has; `None`: the data directory decides.
-    pub compatibility: Option<Compatibility>,
     /// The queue for dead letters (DLQ-1).
     pub dead_letter_queue: String,
     /// Rules for dead letters, tried in this order.
@@ -241,19 +230,10 @@ pub struct BrokerSettings {
     pub max_levels: usize,
 }
 
-impl BrokerSettings {
-    /// The default settings at the newest compatibility value, which a new configuration file names. Test fixtures start from these.
-    #[must_use]
-    pub fn newest() -> Self {
-        Self { compatibility: Some(Compatibility::NEWEST), ..Self::default() }
-    }
-}
-
 impl Default for BrokerSettings {
     fn default() -> Self {
         Self {
             name: String::from("postroad"),
-            compatibility: Some(Compatibility::NEWEST),
             dead_letter_queue: String::from("DLQ"),
             dead_letter_rules: Vec::new(),
             default_xmitq: String::new(),

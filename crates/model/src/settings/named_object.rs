@@ -208,12 +208,6 @@ impl NamedObjectSettings {
         self.capacity > 0 || self.max_bytes > 0
     }
 
-    /// Whether they use a setting that cluster members below level 3 do not know.
-    #[must_use]
-    pub const fn need_level_3(&self) -> bool {
-        self.expiry_queue.is_some() || self.redelivery.need_level_3()
-    }
-
     /// Whether the selector of a consumer becomes the object's (SH-9).
     #[must_use]
     pub fn binds_selectors(&self) -> bool {

@@ -190,22 +190,7 @@ impl Default for QueueSettings {
     }
 }
 
-impl QueueSettings {
-    /// The settings that cluster members below level 3 do not know, for a refusal.
-    pub const OF_LEVEL_3: &str = "the settings 'put', 'max_bytes', 'block_when_full', 'block_timeout', 'count_released', 'default_prefetch', 'retry_rejected' and 'discard_non_persistent'";
-
-    /// Whether one of those is used.
-    #[must_use]
-    pub const fn need_level_3(&self) -> bool {
-        !self.put
-            || self.max_bytes > 0
-            || self.block_when_full
-            || self.block_timeout > 0
-            || self.count_released
-            || self.default_prefetch.is_some()
-            || self.redelivery.need_level_3()
-    }
-}
+impl QueueSettings {}
 
 impl Settings for QueueSettings {
     const NOUN: Noun = Noun::Queue;

@@ -72,12 +72,6 @@ impl RedeliverySettings {
         is_persistent || !self.discard_non_persistent
     }
 
-    /// Whether they use a setting that cluster members below level 3 do not know.
-    #[must_use]
-    pub const fn need_level_3(&self) -> bool {
-        self.retry_rejected || self.discard_non_persistent
-    }
-
     /// Milliseconds to wait before attempt number `failed + 1`, `failed` being the attempts so far (AK-7). `chance`
     /// decides where within the spread.
     #[must_use]

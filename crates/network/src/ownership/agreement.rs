@@ -254,7 +254,7 @@ impl Agreement {
         }
         self.release_keys(&review);
         let is_recalled = self.follow_recalls(review.local.rerouted);
-        self.update_recall(&review, rounds, now, out);
+        self.update_recall(&review, rounds, now);
         self.take_spare_groups(&review);
         self.update_wishes(&mut review);
         let wanted = self.wanted(&review);
@@ -422,14 +422,10 @@ impl Agreement {
         has_new
     }
 
-    /// Recalls the keys whose route has changed. An owner of release 0.3 would ignore that, so its keys take the new route at once.
-    fn update_recall(&mut self, review: &Review, rounds: &mut Rounds, now: u64, out: &mut Vec<Action>) {
+    /// Recalls the keys whose route has changed.
+    fn update_recall(&mut self, review: &Review, rounds: &mut Rounds, now: u64) {
         let rerouted = review.local.rerouted - self.in_doubt();
-        let earlier = &review.peers.earlier;
-        let ignored =
-            self.of_others(|broker, it| if earlier.contains(&broker) { it.owns } else { KeySet::default() });
-        self.forget_routes(rerouted & ignored, out);
-        let keys = (rerouted & self.of_others(|_, it| it.owns | it.renewing)) - ignored;
+        let keys = rerouted & self.of_others(|_, it| it.owns | it.renewing);
         self.own.recall = match self.own.recall {
             _ if keys.is_empty() => None,
             Some(recall) if (keys - recall.keys).is_empty() && now < self.recalled_at + RECALL_AGAIN_MS => {
@@ -524,6 +520,7 @@ impl Agreement {
         let own = review.peers.own;
         let whole = KeySet::of(WHOLE_QUEUE);
         match self.best_ranked(own) {
+            _ if review.peers.has_outdated_member => KeySet::default(),
             Some(best) if best == own => whole - self.owned_by_any(),
             None if review.local.has_consumer => {
                 let offered = self.of_others(|_, it| it.offered_to(own));
@@ -649,9 +646,7 @@ impl Agreement {
             if best.is_some_and(|it| it != broker) { KeySet::of(WHOLE_QUEUE) } else { KeySet::default() }
         };
         let owners = self.statements().map(|(broker, it)| (broker, it.owns - lost(broker)));
-        // Release 0.3 claims one group after the other, so a backlog would wait for each of them.
-        let has_one_taker = usize::from(local.has_consumer) + local.remote_consumers.len() == 1
-            && local.remote_consumers.is_disjoint(&peers.earlier);
+        let has_one_taker = usize::from(local.has_consumer) + local.remote_consumers.len() == 1;
         let awaited = if has_one_taker { KeySet::groups() - self.in_doubt() } else { KeySet::default() };
         Box::new(Assignment {
             circle: review.peers.circle.clone(),
@@ -668,14 +663,14 @@ impl Agreement {
     }
 
     /// One of the `awaited` groups, if all of them are recalled. An entry broker that does not hold the returning messages sends them
-    /// again at once, so that no round is quiet: one of release 0.3 always does, and the limit is for all others. Where claims
+    /// again at once, so that no round is quiet. So there is a time limit. Where claims
     /// wait for their voters, it also counts rounds, because a slow link takes long without any message going back and forth.
     fn key_of_ungrouped(&self, awaited: KeySet, peers: &Peers) -> Option<u16> {
         let renewed = awaited & (self.own.renewing | self.of_others(|_, it| it.renewing));
         let are_all_recalled = !renewed.is_empty() && (self.owned_by_any() & awaited).is_empty();
         let is_within_limit =
             self.claims_age < ROUND_TIMEOUT_MS || (peers.awaits_voters && self.rounds_seen <= RETURN_ROUNDS);
-        let may_return = are_all_recalled && peers.earlier.is_empty() && is_within_limit;
+        let may_return = are_all_recalled && is_within_limit;
         may_return.then(|| (0..WHOLE_QUEUE).find(|key| renewed.has(*key)))?
     }
 
@@ -688,7 +683,6 @@ impl Agreement {
     /// Whether the demand for the queue is that of exclusive consumers without a rank: they have left, or their broker has just
     /// connected or restarted. Its messages then stay where they are, because they would lose their order on the routes to these brokers.
     fn has_unranked_demand(&self, Review { local, peers, .. }: &Review) -> bool {
-        // Release 0.3 does not mark its demand.
         let has_left = |broker| self.others.get(broker).is_some_and(|peer| peer.statement.has_left);
         let have_all_left = !local.remote_consumers.is_empty() && local.remote_consumers.iter().all(has_left);
         !local.has_consumer && (have_all_left || !local.exclusive_demand.is_disjoint(&peers.circle))

@@ -1,65 +1,34 @@
 //! The *circle* of a queue: the brokers that agree on its owners. All members must compute the same circle.
 //!
-//! A broker at compatibility 0.2 picks its consumers locally, and stays outside like one of release 0.2. Release 0.3 can't tell that,
-//! and waits for its answers. So in a circle with a broker of 0.3 it is a passive member: it answers claims and accepts offered
-//! groups, and forwards nothing that has no owner yet. Its own consumers ignore the owners.
+//! An outdated broker, which only a relay of release 0.7 can bring into the network, may compute another circle. A key could then get
+//! two owners, so this broker claims none in such a circle. It still answers the claims of others.
 
 use super::statement::Claim;
 use super::{KeySet, Statement};
-use crate::{Capabilities, Feature, Key, Name, Network, Value};
-use postroad_model::compatibility::{Behaviour, Compatibility};
+use crate::{Key, Name, Network, Value};
 use postroad_model::definition::topics_of_queue;
 use postroad_model::id::BrokerId;
 use std::collections::{BTreeMap, BTreeSet};
-
-/// The way in which a broker picks consumers. It announces this in its entry [`Key::Capabilities`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Mode {
-    /// It serves its own consumers, whoever owns a key.
-    Local,
-    /// It follows the owners.
-    Network,
-    /// Release 0.3 announces no mode, and reads none.
-    Unannounced,
-}
-
-impl Mode {
-    /// The mode of a broker with this setting.
-    #[must_use]
-    pub fn of(compatibility: Compatibility) -> Self {
-        if compatibility.has(Behaviour::NetworkOwners) { Self::Network } else { Self::Local }
-    }
-}
-
-/// Whether this broker picks the consumers of a queue by itself. Network subscriptions need an owner at every compatibility.
-#[inline]
-#[must_use]
-pub fn is_local(compatibility: Compatibility, queue: &str) -> bool {
-    !compatibility.has(Behaviour::NetworkOwners) && topics_of_queue(queue).is_none()
-}
 
 /// The circle of a queue and the statements of its members, at one moment.
 #[derive(Debug)]
 pub struct Peers {
     pub(super) own: BrokerId,
     pub(super) circle: BTreeSet<BrokerId>,
-    /// The members that answer a claim only if they take part in the queue. It is empty in a circle with release 0.3, which
-    /// neither names its branches nor does without their answers.
+    /// The members that answer a claim only if they take part in the queue.
     pub(super) branches: BTreeSet<BrokerId>,
     /// The leaves that do not use the queue. They see no claims, and send nothing before they have asked for the owners.
     pub(super) bystanders: BTreeSet<BrokerId>,
     /// The other leaves that watch only some keys, with these. For all further keys they are bystanders.
     pub(super) watched_keys: BTreeMap<BrokerId, KeySet>,
-    /// The members that run release 0.3, and ignore recalls.
-    pub(super) earlier: BTreeSet<BrokerId>,
     /// The statements of the other members. An unreadable one counts as absent.
     pub(super) statements: BTreeMap<BrokerId, Statement>,
     /// The claim that this broker has published.
     pub(super) own_claim: Option<Claim>,
     /// Whether any other broker has a statement, inside or outside the circle.
     pub(super) is_announced: bool,
-    /// Whether this broker asks for nothing on behalf of its consumers.
-    pub(super) is_passive: bool,
+    /// Whether a member behaves as a release before 0.7.
+    pub(super) has_outdated_member: bool,
     /// Whether a round waits for all voters, however long they take. Network subscriptions keep their limit (NS-1).
     pub(super) awaits_voters: bool,
 }
@@ -69,6 +38,12 @@ impl Peers {
     #[must_use]
     pub const fn circle(&self) -> &BTreeSet<BrokerId> {
         &self.circle
+    }
+
+    /// Whether a member behaves as a release before 0.7.
+    #[must_use]
+    pub const fn has_outdated_member(&self) -> bool {
+        self.has_outdated_member
     }
 
     /// The attach time of the youngest exclusive consumer at the other members.
@@ -111,10 +86,10 @@ impl Peers {
         keys.unwrap_or_default() - KeySet::union(rivals)
     }
 
-    /// Whether a leaf must watch all keys: the queue is exclusive, or release 0.3 waits for its answer to each claim.
+    /// Whether a leaf must watch all keys, because the queue is exclusive.
     #[must_use]
     pub fn need_all_keys(&self) -> bool {
-        !self.earlier.is_empty() || self.statements.values().any(|it| it.rank.is_some() || it.has_left)
+        self.statements.values().any(|it| it.rank.is_some() || it.has_left)
     }
 
     /// Whether a member may be sending messages of any of these keys.
@@ -167,44 +142,30 @@ impl Peers {
 
 impl Network {
     /// The brokers that agree on the owners of a queue, including this one.
-    pub fn owner_circle(&mut self, queue: &Name, compatibility: Compatibility) -> BTreeSet<BrokerId> {
-        let announced = self.of_others(&Key::Capabilities).filter_map(|(broker, value)| match value {
-            Value::Capabilities(it) => Some((broker, it.mode)),
-            _ => None,
-        });
-        let mut modes: BTreeMap<BrokerId, Mode> = announced.collect();
-        let own_mode = if is_local(compatibility, queue) { Mode::Local } else { Mode::Network };
-        modes.insert(self.own, own_mode);
-        let key = Key::Queue(queue.clone());
-        let all = self.circle(&key, |broker| modes.contains_key(&broker));
-        let has = |mode| all.iter().any(|broker| modes.get(broker) == Some(&mode));
-        if !has(Mode::Local) || has(Mode::Unannounced) || topics_of_queue(queue).is_some() {
-            return all;
-        }
-        self.circle(&key, |broker| modes.get(&broker) == Some(&Mode::Network))
+    pub fn owner_circle(&mut self, queue: &Name) -> BTreeSet<BrokerId> {
+        let others = self.of_others(&Key::Capabilities).map(|(broker, _)| broker);
+        let members: BTreeSet<BrokerId> = others.chain([self.own]).collect();
+        self.circle(&Key::Queue(queue.clone()), |broker| members.contains(&broker))
     }
 
     /// Reads the circle of a queue and the statements of its members, for a review.
-    pub fn peers(&mut self, queue: &Name, compatibility: Compatibility) -> Peers {
-        let circle = self.owner_circle(queue, compatibility);
+    pub fn peers(&mut self, queue: &Name) -> Peers {
+        let circle = self.owner_circle(queue);
         let key = Key::Owner(queue.clone());
         let of_members = self.of_others(&key).filter_map(|(broker, value)| match value {
             Value::Owner(it) if circle.contains(&broker) => Some((broker, Statement::clone(it))),
             _ => None,
         });
         let mut statements: BTreeMap<_, _> = of_members.collect();
-        let is_passive = is_local(compatibility, queue);
-        let earlier: BTreeSet<_> = circle.iter().copied().filter(|it| !self.follows_recalls(*it)).collect();
-        let is_mixed = !earlier.is_empty();
-        let branches =
-            circle.iter().copied().filter(|it| !is_mixed && self.ways.graph.is_branch(*it)).collect();
+        let has_outdated_member = circle.iter().any(|it| self.is_outdated(*it));
+        let branches = circle.iter().copied().filter(|it| self.ways.graph.is_branch(*it)).collect();
         let watch = Key::Watch(queue.clone());
         let stands_by =
             |it: &BrokerId| self.ways.graph.is_leaf(*it) && self.wide.entries.get(*it, &watch).is_none();
-        let bystanders = circle.iter().copied().filter(|it| !is_mixed && stands_by(it)).collect();
+        let bystanders = circle.iter().copied().filter(|it| stands_by(it)).collect();
         let is_announced = self.is_wanted(&key);
         let keys_of = |broker| self.wide.entries.watch(broker, queue)?.keys;
-        let others = circle.iter().copied().filter(|it| !is_mixed && *it != self.own);
+        let others = circle.iter().copied().filter(|it| *it != self.own);
         let watched_keys = others.filter_map(|it| Some((it, keys_of(it)?))).collect();
         if let Some(leaf) = &self.leaf {
             // A view may still name owners that have changed without this leaf's answer.
@@ -216,29 +177,17 @@ impl Network {
             Some(Value::Owner(it)) => it.claim,
             _ => None,
         };
-        let is_patient =
-            |it: &BrokerId| *it == own || self.is_other_leaf(*it) || self.has_feature(*it, Feature::Order);
-        let awaits_voters = compatibility.has(Behaviour::OrderWithoutClocks)
-            && topics_of_queue(queue).is_none()
-            && circle.iter().all(is_patient);
         Peers {
-            awaits_voters,
+            awaits_voters: topics_of_queue(queue).is_none(),
             own,
             circle,
             branches,
             bystanders,
             watched_keys,
-            earlier,
             statements,
             own_claim,
             is_announced,
-            is_passive,
+            has_outdated_member,
         }
-    }
-
-    /// Whether a broker runs release 0.4 or later. Such an owner claims its keys again when another broker recalls them.
-    #[must_use]
-    pub fn follows_recalls(&self, broker: BrokerId) -> bool {
-        broker == self.own || self.wide.entries.capabilities(broker).is_some_and(Capabilities::are_announced)
     }
 }

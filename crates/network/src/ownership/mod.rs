@@ -25,7 +25,7 @@
 //!
 //! Availability comes first in three cases, in which a key can have two owners until they see each other's statements: an owner is
 //! unreachable for 5 seconds, two brokers get a queue's first consumers at the same time, or a round ends without all answers.
-//! Only `order_timeout` or an operator ends such a round. Below compatibility 0.7, and for network subscriptions, it also ends after
+//! Only `order_timeout` or an operator ends such a round. For network subscriptions, it also ends after
 //! 10 seconds and four round trips of the slowest link while no message is returning.
 //!
 //! # Driving it
@@ -45,7 +45,7 @@ mod votes;
 
 pub use agreement::{DEPARTURE_MS, GRACE_MS};
 pub use assignment::{Assignment, Wishes};
-pub use circle::{Mode, Peers, is_local};
+pub use circle::Peers;
 pub use event::{Action, Event, LocalQueue, Review};
 pub use key_set::{KeySet, WHOLE_QUEUE};
 pub use statement::{Rank, Statement};
@@ -143,7 +143,7 @@ impl Agreements {
         } else {
             self.announced.remove(queue);
         }
-        if review.peers.is_passive {
+        if review.peers.has_outdated_member {
             review.local.make_passive();
         }
         let mut agreement = self.by_queue.remove(queue).unwrap_or_default();

@@ -91,14 +91,13 @@ mod tests {
             branches: BTreeSet::new(),
             bystanders: BTreeSet::new(),
             watched_keys: BTreeMap::new(),
-            earlier: BTreeSet::new(),
             statements: BTreeMap::from([
                 (CLAIMANT, Statement { claim, ..Statement::default() }),
                 (RELAY, Statement { answers, ..Statement::default() }),
             ]),
             own_claim: None,
             is_announced: true,
-            is_passive: false,
+            has_outdated_member: false,
         }
     }
 

@@ -2,7 +2,7 @@
 
 use super::bytes::bytes;
 use super::{id, link, talk, wanted};
-use crate::ownership::{KeySet, Mode, Statement};
+use crate::ownership::{KeySet, Statement};
 use crate::register::{Life, Register, Subscription};
 use crate::subscriptions::watch_name;
 use crate::{
@@ -14,10 +14,8 @@ use postroad_model::id::BrokerId;
 use postroad_record::{FilterOptions, Owner};
 
 const HOME: BrokerId = BrokerId([7; 16]);
-const FEATURES_0_5: [Feature; 5] =
-    [Feature::Outages, Feature::Copies, Feature::StandIn, Feature::LocalTopics, Feature::VirtualTopics];
 
-/// The name of each sample, and its message in hexadecimal. The code of release 0.5 wrote this file, so it never changes.
+/// The name of each sample, and its message in hexadecimal. The code of release 0.5 wrote this file, so its lines never change.
 const GOLDEN: &str = include_str!("entries-0.5.txt");
 
 fn register() -> Register {
@@ -124,17 +122,6 @@ fn samples() -> Vec<(&'static str, Key, Value)> {
         ("host", Key::Host("q".into()), Value::Present),
         ("offered", Key::Offered("q".into()), Value::Present),
         ("awaited", Key::Awaited("c".into()), Awaited { old_routes: ["d".into()].into() }.into()),
-        ("keeps-none", Key::Capabilities, Capabilities::new(Mode::Unannounced, |_| false).into()),
-        (
-            "keeps-local",
-            Key::Capabilities,
-            Capabilities::new(Mode::Local, |it| it == Feature::Outages).into(),
-        ),
-        (
-            "keeps-all",
-            Key::Capabilities,
-            Capabilities::new(Mode::Network, |it| FEATURES_0_5.contains(&it)).into(),
-        ),
         ("owner", Key::Owner("q".into()), statement().into()),
         ("owner-empty", Key::Owner("q".into()), Statement::default().into()),
         ("retains", Key::Retains, Retains { revision: 12 }.into()),
@@ -205,10 +192,23 @@ fn unknown_kinds_and_unreadable_values_are_relayed() {
 }
 
 #[test]
+fn capabilities_have_the_flags_that_release_0_7_requires() {
+    let flags = ["owners=network", "ping=answered", "relay=withholds", "release=0.5", "sequence=kept"];
+    let expected = Value::Wanted(Wanted::of_queue(0, flags.map(Into::into)));
+    let [sent, expected] = [Capabilities::new(|_| false).into(), expected]
+        .map(|it| bytes(&message(Key::Capabilities, Some(it))));
+    assert_eq!(sent, expected);
+}
+
+#[test]
 fn unknown_flags_and_members_are_relayed() {
-    let known = Capabilities::new(Mode::Local, |it| it == Feature::Outages);
-    let flags = relayed(&Key::Capabilities, &["owners=local", "quota=1", "release=0.5"]);
-    assert!(matches!(flags, Value::Capabilities(it) if *it == known));
+    let flags =
+        relayed(&Key::Capabilities, &["owners=network", "quota=1", "sequence=kept", "stand-in=wanted"]);
+    assert!(
+        matches!(flags, Value::Capabilities(it) if *it == Capabilities::new(|it| it == Feature::StandIn))
+    );
+    let flags = relayed(&Key::Capabilities, &["owners=local", "release=0.5"]);
+    assert!(matches!(flags, Value::Capabilities(it) if it.is_outdated));
     let json = r#"{"opened":2,"cleaned":1,"later":[],"user":"ann","has_login":true,"topics":["news/#"]}"#;
     assert!(
         matches!(relayed(&Key::Session("till".into()), &[json]), Value::Session(it) if *it == claim(None))

@@ -2,7 +2,7 @@
 
 use crate::capabilities::{Capabilities, Feature};
 use crate::entry::{Awaited, Key, LinkState, Name, Retains, Value, Wanted};
-use crate::ownership::{KeySet, Mode, Statement};
+use crate::ownership::{KeySet, Statement};
 use crate::register::{Register, Subscription};
 use crate::role::{Role, Watch};
 use crate::session::SessionClaim;
@@ -229,16 +229,13 @@ fn role(fields: &Wanted) -> Option<Role> {
     all.into_iter().find(|role| Some(role_name(*role)) == payload(fields))
 }
 
-const LOCAL_OWNERS: &str = "owners=local";
-const NETWORK_OWNERS: &str = "owners=network";
+/// The flag that a broker lacks if it behaves as a release before 0.7.
+const CURRENT: &str = "sequence=kept";
+/// Release 0.7 takes a broker without these for an earlier release. It reads the first of the sorted flags as `owners=`.
+const READ_BY_0_7: [&str; 4] = ["owners=network", "ping=answered", "relay=withholds", "release=0.5"];
 
-/// Selectors are sorted, and releases 0.4 and 0.5 read the first one as the mode. So each flag must sort after `owners=`.
 const fn flag(feature: Feature) -> &'static str {
     match feature {
-        Feature::Ping => "ping=answered",
-        Feature::Copies => "relay=withholds",
-        Feature::Outages => "release=0.5",
-        Feature::Order => "sequence=kept",
         Feature::StandIn => "stand-in=wanted",
         Feature::LocalTopics => "topics=scoped",
         Feature::VirtualTopics => "virtual=entry",
@@ -247,26 +244,19 @@ const fn flag(feature: Feature) -> &'static str {
 
 impl From<Capabilities> for Value {
     fn from(capabilities: Capabilities) -> Self {
-        let mode = match capabilities.mode {
-            Mode::Local => Some(LOCAL_OWNERS),
-            Mode::Network => Some(NETWORK_OWNERS),
-            Mode::Unannounced => None,
-        };
-        let flags = Feature::ALL.into_iter().filter(|feature| capabilities.has(*feature)).map(flag);
-        let fields = Wanted::of_queue(0, mode.into_iter().chain(flags).map(Name::from));
-        debug_assert_eq!(payload(&fields), mode, "the mode must be the first selector");
+        let features = Feature::ALL.into_iter().filter(|feature| capabilities.has(*feature)).map(flag);
+        let flags =
+            READ_BY_0_7.into_iter().chain((!capabilities.is_outdated).then_some(CURRENT)).chain(features);
+        let fields = Wanted::of_queue(0, flags.map(Name::from));
         Self::Capabilities(Encoded::new(capabilities, fields))
     }
 }
 
 fn capabilities(fields: &Wanted) -> Capabilities {
     let has = |flag: &str| fields.selectors().iter().any(|selector| **selector == *flag);
-    let mode = match payload(fields) {
-        None => Mode::Unannounced,
-        Some(_) if has(LOCAL_OWNERS) => Mode::Local,
-        Some(_) => Mode::Network,
-    };
-    Capabilities::new(mode, |feature| has(flag(feature)))
+    let mut capabilities = Capabilities::new(|feature| has(flag(feature)));
+    capabilities.is_outdated = !has(CURRENT);
+    capabilities
 }
 
 impl Wanted {

@@ -3,9 +3,8 @@
 //! Every kind other than a noun must begin with `~`, which sorts last: releases up to 0.5 end a page of configuration
 //! differences at the first kind that is no noun.
 
-use super::{ClockSteps, Fact, FileSettings, MqiAttributes, StoredCompatibility, SubscriptionGeneration};
+use super::{ClockSteps, Fact, FileSettings, MqiAttributes, SubscriptionGeneration};
 use crate::Place;
-use postroad_model::compatibility::Compatibility;
 use postroad_model::definition::Noun;
 use postroad_model::fields::Members;
 use postroad_model::id::{BrokerId, EventId, ObjectKey, StoreKey};
@@ -53,7 +52,8 @@ impl RawFact {
         let name = self.key.name.clone();
         let holds = !self.value.is_empty();
         Ok(match (self.key.kind.as_str(), self.key.name.as_str()) {
-            ("~setting", "compatibility") => Fact::Compatibility(holds.then(|| compatibility(&self.value))),
+            ("~setting", "compatibility") => Fact::Behaviour(holds.then(|| self.value.clone())),
+            ("~setting", "upgraded") => Fact::Upgraded(self.parse(from_json)?),
             ("~setting", "clock-steps") => Fact::ClockSteps(self.parse(ClockSteps::parse)?),
             ("~setting", "file-users") => Fact::FileUsers(
                 self.parse(|list| Some(list.split('\0').map(str::to_owned).collect()))?.unwrap_or_default(),
@@ -154,7 +154,8 @@ impl From<Fact> for RawFact {
             Fact::Configured { noun, name, settings } => {
                 Self::new(noun.as_str(), name, settings.map(|it| it.0))
             }
-            Fact::Compatibility(stored) => Self::new("~setting", "compatibility", stored.map(version)),
+            Fact::Behaviour(release) => Self::new("~setting", "compatibility", release),
+            Fact::Upgraded(upgrade) => Self::new("~setting", "upgraded", upgrade.as_ref().map(to_json)),
             Fact::ClockSteps(steps) => Self::new("~setting", "clock-steps", steps.map(|it| it.to_string())),
             Fact::FileUsers(users) => Self::new("~setting", "file-users", Some(users.join("\0"))),
             Fact::Disowned { subscription, generation } => {
@@ -219,18 +220,6 @@ impl From<Fact> for RawFact {
             Fact::Unknown(raw) => raw,
         }
     }
-}
-
-fn version(stored: StoredCompatibility) -> String {
-    match stored {
-        StoredCompatibility::Known(value) => value.to_string(),
-        StoredCompatibility::Later(version) => version,
-    }
-}
-
-fn compatibility(version: &str) -> StoredCompatibility {
-    Compatibility::of_version(version)
-        .map_or_else(|| StoredCompatibility::Later(version.to_owned()), StoredCompatibility::Known)
 }
 
 fn generation(text: &str) -> Option<SubscriptionGeneration> {

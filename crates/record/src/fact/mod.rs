@@ -9,7 +9,6 @@ pub use clock_steps::{ClockSteps, STEP_MS};
 pub use encoding::{FactKey, RawFact};
 
 use crate::Place;
-use postroad_model::compatibility::Compatibility;
 use postroad_model::definition::{Border, LinkLimits, Noun};
 use postroad_model::fields::Members;
 use postroad_model::id::{BrokerId, EventId, ObjectKey, Origin, WallMs};
@@ -31,8 +30,10 @@ pub enum Fact {
         /// The settings in the file.
         settings: Option<FileSettings>,
     },
-    /// The compatibility value of the last start.
-    Compatibility(Option<StoredCompatibility>),
+    /// The release by whose rules the data was last used, such as `0.7`.
+    Behaviour(Option<String>),
+    /// The latest migration from the rules of an earlier release.
+    Upgraded(Option<Upgrade>),
     /// The steps of the system clock that stored messages may have seen.
     ClockSteps(Option<ClockSteps>),
     /// The users of the configuration file that was applied last.
@@ -226,13 +227,13 @@ impl FileSettings {
     }
 }
 
-/// A compatibility value in a data directory.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum StoredCompatibility {
-    /// A value of this release.
-    Known(Compatibility),
-    /// The version of a later release, from which the broker was rolled back.
-    Later(String),
+/// Tells the messages that were stored by the rules of an earlier release.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Upgrade {
+    /// That release's minor version: 3 for 0.3.
+    pub from: u8,
+    /// They arrived up to this time.
+    pub until: WallMs,
 }
 
 /// Distinguishes a network subscription from a later one with the same name.

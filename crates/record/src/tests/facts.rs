@@ -3,9 +3,8 @@
 use super::{config, encoded, unhex};
 use crate::{
     ClockSteps, Delegation, Fact, FileSettings, MqiAttributes, Place, RawFact, Record, RedeliveryDelay,
-    ResendBatch, StoredCompatibility, SubscriptionGeneration, decode_step,
+    ResendBatch, SubscriptionGeneration, Upgrade, decode_step,
 };
-use postroad_model::compatibility::Compatibility;
 use postroad_model::definition::Noun;
 use postroad_model::id::{BrokerId, ObjectKey, Origin, StoreKey, StoreUid};
 use postroad_model::settings::MqiSettings;
@@ -25,9 +24,9 @@ macro_rules! names {
 }
 
 names! {
-    Configured, Compatibility, ClockSteps, FileUsers, Disowned, Resends, RefusedPeer, Replaced, Rebuilt, Backfilled,
+    Configured, Behaviour, ClockSteps, FileUsers, Disowned, Resends, RefusedPeer, Replaced, Rebuilt, Backfilled,
     HubFilter, Delegation, HomeResolved, MqiAttributes, Advertised, Instances, Delayed, UserIdentity, Leftover, Missed,
-    TemporaryQueue, Suspended, KnownLink, KnownChannel, Closings, OutdatedHub, RoutedByPeer, NewHub
+    TemporaryQueue, Suspended, KnownLink, KnownChannel, Closings, OutdatedHub, RoutedByPeer, NewHub, Upgraded
 }
 
 fn queue(name: &str, json: &str) -> Fact {
@@ -91,7 +90,7 @@ fn samples() -> Vec<Fact> {
     let first = 1_099_511_627_778;
     vec![
         queue("orders", r#"{"own_keys":["ttl"],"ttl":5000}"#),
-        Fact::Compatibility(Some(StoredCompatibility::Known(Compatibility::V0_5))),
+        Fact::Behaviour(Some("0.5".into())),
         Fact::ClockSteps(Some(steps)),
         Fact::FileUsers(vec!["admin".into(), "auditor".into(), "clerk".into()]),
         Fact::Disowned { subscription: "12fc02cb5ff6937ec7df7b03de9b424c".into(), generation },
@@ -147,6 +146,7 @@ fn samples() -> Vec<Fact> {
         Fact::OutdatedHub { hub, holds: true },
         Fact::RoutedByPeer { channel: "news".into(), peer: hub, holds: true },
         Fact::NewHub { name: "hub".into(), holds: true },
+        Fact::Upgraded(Some(Upgrade { from: 3, until: 1_000 })),
     ]
 }
 

@@ -155,8 +155,6 @@ pub(crate) struct LeaderTasks {
     /// Copies of the state that wait until all that they hold is safe.
     copies: Vec<(StateCopy, oneshot::Sender<Result<StateCopy, Postponed>>)>,
     known: BTreeMap<MemberId, String>,
-    /// The level of the records, as of the last turn.
-    level: Option<u8>,
     /// [`Group::throttled_to`], as of the last turn.
     throttled_to: Option<u64>,
     requests: Requests,
@@ -191,7 +189,6 @@ impl LeaderTasks {
             copy_requests: VecDeque::new(),
             copies: Vec::new(),
             known: BTreeMap::new(),
-            level: None,
             throttled_to: None,
             requests: Requests::default(),
             drains: Vec::new(),
@@ -523,10 +520,6 @@ impl LeaderTasks {
                 self.record_move(group);
             }
             self.next_tick = now + TICK_MS;
-        }
-        let level = engine.engine().level();
-        if self.level.replace(level).is_some_and(|before| before < level) {
-            tracing::info!(level, "all members are upgraded: raising the cluster's record level");
         }
         self.amend(engine);
         let Some(group) = engine.group_mut() else { return };

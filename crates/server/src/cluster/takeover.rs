@@ -16,7 +16,7 @@ use axum::body::Body;
 use axum::http::{Request, StatusCode, header};
 use postroad_api::SiteSwitch;
 use postroad_cluster::{Group, MemberId, Replication, Unchanged};
-use postroad_durable::member::{Follower, SITES_LEVEL};
+use postroad_durable::member::Follower;
 use postroad_model::id::WallMs;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -51,7 +51,7 @@ pub(crate) struct Candidate {
     leads: bool,
     has_leader: bool,
     is_frozen: bool,
-    /// The level of its records.
+    /// The level of its records, which release 0.7 requires.
     level: u8,
     /// Its generation, and the term and index of the last entry on its disk. The greatest has everything that was confirmed with the others.
     end: (u64, u64, u64),
@@ -209,9 +209,6 @@ pub(crate) async fn force(gate: MemberGate, site: String, is_dry: bool) -> Resul
         candidates.iter().find(|(_, it)| it.leads || (it.has_leader && !is_begun(it.end.0)))
     {
         return Err(Refused::HasLeader(*member));
-    }
-    if newest.level < SITES_LEVEL {
-        return Err(Unchanged::NotUpgraded.into());
     }
     // This member may have been down while another one joined, or while the settings changed.
     if newest.site.iter().any(|member| !members.contains_key(member) && !missing.contains(member)) {

@@ -16,12 +16,13 @@ use postroad_api::{
 };
 use postroad_config::{Config, Definition, SecurityMode};
 use postroad_durable::DurableEngine;
-use postroad_engine::Now;
+use postroad_engine::{Command, Effect, Engine, Now, Output};
 use postroad_model::definition::{LinkSettings, Noun, Plain, UserSettings};
 use postroad_model::id::StoreKey;
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::settings::BrokerSettings;
 use std::collections::BTreeMap;
+use std::convert::Infallible;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -304,6 +305,23 @@ pub(crate) fn define(
     applied.now_or_never().unwrap_or_else(|| unreachable!("the engine answers without waiting"))
 }
 
+/// Applies the definitions to an engine that has no journal.
+pub(super) fn rehearse(engine: &mut Engine, config: &Config, now: Now) -> Reload {
+    let applied = apply(config, &config.broker, ReloadFlags::default(), async |request| {
+        engine.handle(now, Command::Admin { reply: 0, request: Box::new(request) });
+        let mut output = Output::default();
+        engine.take_output(&mut output);
+        let reply = output.effects.into_iter().find_map(|(_, effect)| match effect {
+            Effect::AdminReply { result, .. } => Some(*result),
+            _ => None,
+        });
+        Ok::<_, Infallible>(reply)
+    });
+    let Ok(outcome) =
+        applied.now_or_never().unwrap_or_else(|| unreachable!("the engine answers without waiting"));
+    outcome
+}
+
 fn reply_early(
     engine: &mut DurableEngine<EffectSender>,
     now: Now,
@@ -324,7 +342,8 @@ pub(super) fn ask_early<T>(
     Ok(reply.and_then(|reply| reply.map(|response| typed(name, read, response).ok()).transpose()))
 }
 
-/// Gives an engine what no record holds, at each start and each change of leader. Returns the users that operators created.
+/// Migrates the data, and gives an engine what no record holds, at each start and each change of leader. Returns the users that
+/// operators created.
 ///
 /// # Errors
 /// [`ServeError::DurableEngine`] if the engine can't go on.
@@ -333,6 +352,7 @@ pub(crate) fn prepare(
     config: &Config,
     now: Now,
 ) -> Result<Users, ServeError> {
+    super::upgrade::migrate(engine, config);
     localise_links(engine, config, now)?;
     engine.require_voters(config.cluster.min_voters);
     exchange_users(engine, config, now)

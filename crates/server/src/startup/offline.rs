@@ -58,7 +58,7 @@ pub fn leave_cluster(folder: &Path) -> Result<(), ServeError> {
 /// # Errors
 /// [`StorageError`] if this version could not start with it.
 pub fn check_data(folder: &Path) -> Result<StatusView, StorageError> {
-    Ok(crate::check_upgrade(folder, None)?.status)
+    Ok(look(folder)?.status())
 }
 
 /// Replays the journal in `folder`, and changes nothing.

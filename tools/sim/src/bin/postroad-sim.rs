@@ -1,7 +1,6 @@
 //! Runs the simulator from the command line: `postroad-sim [--seed N] [--operations N] [--runs N]`.
 #![allow(clippy::print_stdout, reason = "a command talks to its user on standard output")]
 
-use postroad_model::compatibility::Compatibility;
 use postroad_sim::broker::Sabotage;
 use postroad_sim::profile::{Features, Profile};
 use postroad_sim::run::{Outcome, Plan, run, run_cluster};
@@ -9,15 +8,13 @@ use postroad_sim::{disks, network, sites, topics};
 use std::process::ExitCode;
 
 const USAGE: &str = "\
-usage: postroad-sim [--seed N] [--operations N] [--runs N] [--compatibility VALUE] [--features LIST]
+usage: postroad-sim [--seed N] [--operations N] [--runs N] [--features LIST]
                     [--links] [--three] [--shares] [--operators] [--branches] [--outages] [--order] [--topics] [--cluster] [--sites]
                     [--disks] [--maintenance] [--narrow] [--plain] [--twin] [--keep-going] [--trace N] [--sabotage BUG]
 
   --seed N         the first seed (default 1); each further run takes the next one
   --operations N   operations of a run (default 2000)
   --runs N         runs (default 1)
-  --compatibility VALUE
-                   a version or latest; without it three seeds of four run at the newest value, and the others at older ones
   --features LIST  none, all, or some of policies,groups,leaves,virtual-topics; without it each seed has its own choice
   --links          two brokers with links between them; --three: three in a row; --shares: five with three equal ways
   --operators      four brokers that are renamed, replaced, restored, copied and retired; 100 operations are a long history
@@ -48,7 +45,6 @@ struct Arguments {
     seed: u64,
     operations: u64,
     runs: u64,
-    compatibility: Option<Compatibility>,
     features: Option<Features>,
     run: fn(&Plan) -> Outcome,
     brokers: usize,
@@ -75,10 +71,7 @@ fn main() -> ExitCode {
         let of_seed = Profile::of_seed(seed);
         let plan = Plan {
             seed,
-            profile: Profile {
-                compatibility: arguments.compatibility.unwrap_or(of_seed.compatibility),
-                features: arguments.features.unwrap_or(of_seed.features),
-            },
+            profile: Profile { features: arguments.features.unwrap_or(of_seed.features) },
             operations: arguments.operations,
             sabotage: arguments.sabotage,
             calm: false,
@@ -140,7 +133,6 @@ fn read(mut words: impl Iterator<Item = String>) -> Result<Arguments, String> {
         seed: 1,
         operations: 2_000,
         runs: 1,
-        compatibility: None,
         features: None,
         run,
         brokers: 2,
@@ -163,11 +155,6 @@ fn read(mut words: impl Iterator<Item = String>) -> Result<Arguments, String> {
             "--operations" => arguments.operations = number()?,
             "--runs" => arguments.runs = number()?,
             "--trace" => arguments.trace = usize::try_from(number()?).unwrap_or(60),
-            "--compatibility" => {
-                let value = words.next().unwrap_or_default();
-                let parsed = value.parse().map_err(|advice| format!("{word} can't be '{value}': {advice}"));
-                arguments.compatibility = Some(parsed?);
-            }
             "--features" => arguments.features = Some(Features::parse(&words.next().unwrap_or_default())?),
             "--branches" => arguments.run = network::run_branches,
             "--outages" => arguments.run = network::run_outages,

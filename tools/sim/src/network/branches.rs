@@ -16,9 +16,8 @@ use crate::profile::Feature;
 use crate::run::Plan;
 use postroad_amqp_codec::state::DeliveryState;
 use postroad_engine::admin::{Disposal, NetworkRequest, Request, Retirement};
-use postroad_model::compatibility::Behaviour;
 use postroad_model::definition::{Definition, PolicySettings, PolicyTarget};
-use postroad_model::settings::{QueueSettings, VirtualTopicRule};
+use postroad_model::settings::QueueSettings;
 use std::ops::Range;
 
 pub(super) const NAMES: &[&str] = &["G", "H", "P", "Q", "R"];
@@ -38,8 +37,7 @@ const PATIENCE: u32 = 40;
 
 /// A whole history.
 pub(super) fn play(network: &mut Network, plan: &Plan) -> Result<(), Violation> {
-    let keeps_order = plan.profile.compatibility.has(Behaviour::OrderThroughOutages);
-    network.deliveries = Some(Deliveries::new(keeps_order));
+    network.deliveries = Some(Deliveries::default());
     configure(network, plan);
     (0..NAMES.len()).try_for_each(|at| network.start(at))?;
     define(network, plan);
@@ -56,13 +54,13 @@ pub(super) fn play(network: &mut Network, plan: &Plan) -> Result<(), Violation> 
             wait(network, half_seconds)?;
         }
     }
-    let ending = keeps_order.then_some(plan.seed % 4);
-    let lost = (ending == Some(1)).then(|| network.random.index(HUBS.end));
+    let ending = plan.seed % 4;
+    let lost = (ending == 1).then(|| network.random.index(HUBS.end));
     heal(network, plan, lost)?;
     match ending {
-        Some(0) => isolate_relay(network, plan)?,
-        Some(2) => slow_down(network, plan)?,
-        Some(3) => lose_relay(network, plan)?,
+        0 => isolate_relay(network, plan)?,
+        2 => slow_down(network, plan)?,
+        3 => lose_relay(network, plan)?,
         _ => {}
     }
     check_sender(network, plan)
@@ -76,11 +74,6 @@ fn configure(network: &mut Network, plan: &Plan) {
         };
         let settings = network.nodes[at].settings();
         settings.leaf = is_leaf && plan.profile.has(Feature::Leaves);
-        if !plan.profile.compatibility.has(Behaviour::VirtualTopicRule)
-            && plan.profile.has(Feature::VirtualTopics)
-        {
-            settings.virtual_topics = vec![VirtualTopicRule::default()];
-        }
         settings.has_virtual_topics = at != SENDER || plan.sabotage != Sabotage::NoVirtualCopies;
         settings.auto_create_queues = vec!["Consumer.>".into()];
     }

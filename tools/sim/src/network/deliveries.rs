@@ -53,8 +53,6 @@ impl Dispatch {
 /// The knowledge of all clients.
 #[derive(Debug, Default)]
 pub(super) struct Deliveries {
-    /// The compatibility value promises order through outages.
-    keeps_order: bool,
     sent: BTreeMap<u64, Sent>,
     queues: BTreeMap<String, Queue>,
     /// The messages that each broker has sent to a consumer, and that have not arrived there, with [`Dispatch::position`].
@@ -67,10 +65,6 @@ pub(super) struct Deliveries {
 }
 
 impl Deliveries {
-    pub(super) fn new(keeps_order: bool) -> Self {
-        Self { keeps_order, ..Self::default() }
-    }
-
     /// Notes the deliveries among the effects of a broker.
     pub(super) fn note_effects(&mut self, at: usize, effects: &[Effect], messages: &Messages) {
         for effect in effects {
@@ -143,7 +137,7 @@ impl Deliveries {
             return Err(Violation::new("once", text));
         }
         let is_first = queue.delivered.insert(number) && !self.unordered.contains(&number);
-        let Some(key) = sent.key.as_ref().filter(|_| is_first && self.keeps_order) else { return Ok(()) };
+        let Some(key) = sent.key.as_ref().filter(|_| is_first) else { return Ok(()) };
         let part = self.parts.get(&number).copied();
         let latest = queue.latest.entry((key.clone(), sent.entry, part)).or_insert(dispatch);
         if dispatch.is_overtaken_by(*latest) {

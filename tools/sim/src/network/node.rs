@@ -39,12 +39,7 @@ impl Node {
 
     /// A broker with an empty disk that does not run yet.
     pub(crate) fn new(name: &str, plan: &Plan, random: &mut Random) -> Self {
-        let compatibility = plan.profile.compatibility;
-        let settings = BrokerSettings {
-            name: name.to_owned(),
-            compatibility: Some(compatibility),
-            ..BrokerSettings::default()
-        };
+        let settings = BrokerSettings { name: name.to_owned(), ..BrokerSettings::default() };
         // Nothing that is on disk stays in memory, or all of it.
         let cache = if random.one_in(2) { 0 } else { settings.cache };
         let settings = BrokerSettings { cache, ..settings };

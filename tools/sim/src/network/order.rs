@@ -14,7 +14,6 @@ use crate::check::Violation;
 use crate::client::{Place, Wanted};
 use crate::run::Plan;
 use postroad_engine::admin::Request;
-use postroad_model::compatibility::Behaviour;
 use postroad_model::definition::{Definition, LinkSettings};
 use postroad_model::settings::{ChannelSettings, JoinSettings};
 
@@ -45,7 +44,7 @@ const PATIENCE: u32 = 24;
 
 /// A whole history.
 pub(super) fn play(network: &mut Network, plan: &Plan) -> Result<(), Violation> {
-    network.deliveries = Some(Deliveries::new(plan.profile.compatibility.has(Behaviour::OrderWithoutClocks)));
+    network.deliveries = Some(Deliveries::default());
     network.choose_leaves(plan, &BRANCHES);
     begin(network)?;
     if plan.seed.is_multiple_of(3) {

@@ -11,7 +11,6 @@ use crate::broker::Input;
 use crate::check::Violation;
 use crate::run::Plan;
 use postroad_engine::admin::Request;
-use postroad_model::compatibility::Behaviour;
 use postroad_model::definition::{Backoff, Definition, LinkSettings, PolicySettings, PolicyTarget};
 
 pub(super) const NAMES: &[&str] = &["entry", "relay", "owner"];
@@ -40,8 +39,7 @@ struct Load {
 
 /// A whole history. An operation is one outage.
 pub(super) fn play(network: &mut Network, plan: &Plan) -> Result<(), Violation> {
-    let keeps_order = plan.profile.compatibility.has(Behaviour::OrderThroughOutages);
-    network.deliveries = Some(Deliveries::new(keeps_order));
+    network.deliveries = Some(Deliveries::default());
     network.choose_leaves(plan, &[ENTRY, OWNER]);
     network.nodes.iter_mut().for_each(|node| node.settings().auto_create_queues = vec![">".into()]);
     (0..NAMES.len()).try_for_each(|at| network.start(at))?;

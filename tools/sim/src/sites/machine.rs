@@ -18,7 +18,6 @@ use postroad_engine::{Effect, Engine, Now, Wanted};
 use postroad_journal::{
     BatchWriter, Checkpoint, Disk, Keeper, MemDisk, Options, ReadInProgress, Reader, Work,
 };
-use postroad_model::compatibility::Compatibility;
 use postroad_model::settings::BrokerSettings;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -38,7 +37,6 @@ pub(super) const fn clocks(now: u64) -> Now {
 /// The binary and the configuration with which a machine starts.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Program {
-    pub(super) compatibility: Compatibility,
     /// The highest record level that it knows.
     pub(super) level: u8,
     /// Bytes between checkpoints.
@@ -54,7 +52,6 @@ pub(super) struct Program {
 impl Program {
     pub(super) const fn of(plan: &Plan) -> Self {
         Self {
-            compatibility: plan.profile.compatibility,
             level: postroad_durable::LEVEL,
             checkpoint_every: 600_000,
             priority: 0,
@@ -65,11 +62,10 @@ impl Program {
     }
 
     pub(super) fn setup(self, now: u64, seed: u64) -> Setup {
-        let Self { compatibility, level, checkpoint_every, .. } = self;
+        let Self { level, checkpoint_every, .. } = self;
         let settings = BrokerSettings {
             name: "sim".into(),
             auto_create_queues: vec![">".into()],
-            compatibility: Some(compatibility),
             cache: 2_000,
             ..BrokerSettings::default()
         };

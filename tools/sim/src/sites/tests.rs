@@ -1,4 +1,4 @@
-//! A plain cluster is one site. Its three members crash and pause, lose and reorder packets, and are upgraded.
+//! A plain cluster is one site. Its three members crash and pause, and lose and reorder packets.
 
 use super::World;
 use super::machine::{Machine, Program, Role};
@@ -22,10 +22,10 @@ struct Cluster {
 }
 
 impl Cluster {
-    /// A broker that two others join, all with a program of this level.
-    fn new(seed: u64, level: u8) -> Self {
+    /// A broker that two others join.
+    fn new(seed: u64) -> Self {
         let plan = Plan { seed, profile: Profile::of_seed(seed), ..crate::tests::PLAN };
-        let program = Program { level, checkpoint_every: 20_000, ..Program::of(&plan) };
+        let program = Program { checkpoint_every: 20_000, ..Program::of(&plan) };
         let mut world = World::new(&plan);
         world.machines = (0..MEMBERS).map(|_| Machine::new(0, program)).collect();
         world.ledger.is_heavy = false;
@@ -71,12 +71,6 @@ impl Cluster {
         self.cuts.extend((0..MEMBERS).flat_map(|other| [(at, other), (other, at)]));
     }
 
-    /// Restarts a member with a program of this level.
-    fn install(&mut self, at: usize, level: u8) {
-        self.world.machines[at].program.level = level;
-        self.world.kill(at, 0);
-    }
-
     /// Ends the faults. Nothing may be lost, and all members must come to the same state.
     fn finish(&mut self) {
         self.cuts.clear();
@@ -98,7 +92,7 @@ impl Cluster {
 fn what_a_cluster_confirmed_is_there_once_whatever_fails() {
     let (mut leaders, mut confirmed, mut copies) = (0, 0, 0);
     for seed in 0..6 {
-        let mut cluster = Cluster::new(seed, LEVEL);
+        let mut cluster = Cluster::new(seed);
         cluster.suffer(1_200);
         cluster.finish();
         leaders += cluster.terms.len();
@@ -114,54 +108,26 @@ fn what_a_cluster_confirmed_is_there_once_whatever_fails() {
 }
 
 #[test]
-fn members_are_upgraded_one_by_one_whatever_fails() {
-    for seed in 0..2 {
-        let mut cluster = Cluster::new(seed, 0);
-        for upgraded in [0, 1] {
-            cluster.install(upgraded, LEVEL);
-            cluster.suffer(400);
-        }
-        // The old member is silent, and a new one leads.
-        cluster.cuts.clear();
-        cluster.isolate(2);
-        cluster.run(300);
-        assert_eq!(cluster.leader().group().unwrap().level(), LEVEL);
-        assert_eq!(cluster.levels(), [0; MEMBERS]);
-        cluster.install(2, LEVEL);
-        cluster.suffer(400);
-        cluster.finish();
-        // Level 4 waits for the first use of a feature.
-        assert_eq!(cluster.levels(), [3; MEMBERS]);
-
-        assert!(matches!(cluster.leader().admit("4", 0), Err(Unchanged::TooOld(_))));
-        let (now, machine) = (cluster.world.now, &cluster.world.machines[2]);
-        let setup = Program { level: 0, ..machine.program }.setup(now, seed);
-        let old = postroad_durable::read(Arc::new(machine.disk.kill()), setup, |_| ());
-        // The level is in the last checkpoint, or in an entry behind it.
-        match old.and_then(|reading| reading.follow(now)) {
-            Ok(mut opened) => assert!(matches!(opened.follower.flush(), Err(DurableError::Level(_)))),
-            Err(error) => assert!(matches!(error, OpenError::Level(_))),
-        }
+fn a_program_that_reads_a_lower_level_is_neither_admitted_nor_started() {
+    let mut cluster = Cluster::new(0);
+    cluster.suffer(400);
+    cluster.finish();
+    assert_eq!(cluster.levels(), [LEVEL; MEMBERS]);
+    assert_eq!(cluster.leader().group().unwrap().common_level(), Some(LEVEL));
+    assert!(matches!(cluster.leader().admit("4", LEVEL - 1), Err(Unchanged::TooOld(_))));
+    let (now, machine) = (cluster.world.now, &cluster.world.machines[2]);
+    let setup = Program { level: LEVEL - 1, ..machine.program }.setup(now, 0);
+    let old = postroad_durable::read(Arc::new(machine.disk.kill()), setup, |_| ());
+    // The level is in the last checkpoint, or in an entry behind it.
+    match old.and_then(|reading| reading.follow(now)) {
+        Ok(mut opened) => assert!(matches!(opened.follower.flush(), Err(DurableError::Level(_)))),
+        Err(error) => assert!(matches!(error, OpenError::Level(_))),
     }
 }
 
 #[test]
-fn a_member_that_is_put_back_to_an_older_program_stops_at_the_higher_level() {
-    let mut cluster = Cluster::new(0, 0);
-    (0..MEMBERS).for_each(|at| cluster.install(at, LEVEL));
-    let is_raised = |world: &World| {
-        world.leader().and_then(|at| world.machines[at].engine()).is_some_and(|it| it.0.level() > 0)
-    };
-    cluster.world.wait("the level does not rise", is_raised).unwrap();
-    let at = (cluster.world.leader().unwrap() + 1) % MEMBERS;
-    cluster.install(at, 0);
-    let ended = (0..200).find_map(|_| cluster.world.tick().err()).unwrap();
-    assert!(ended.rule == "level" && ended.text.starts_with(&format!("machine {at}:")), "{ended}");
-}
-
-#[test]
 fn members_that_count_otherwise_than_the_leader_say_so_at_its_next_checkpoint() {
-    let mut cluster = Cluster::new(0, LEVEL);
+    let mut cluster = Cluster::new(0);
     let differ = |cluster: &mut Cluster| {
         cluster.leader().group().unwrap().followers().values().filter(|follower| follower.differs).count()
     };

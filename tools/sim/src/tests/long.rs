@@ -53,7 +53,7 @@ fn each_rule_of_clusters_that_is_taken_away_is_found() {
 #[test]
 fn bugs_of_the_catch_up_and_of_the_lease_are_found() {
     for (sabotage, rule, seed) in [(Sabotage::HollowBackfill, "", 4), (Sabotage::OwnTimeoutLease, "one", 7)] {
-        let plan = Plan { seed, sabotage, operations: sites::maintenance::INCIDENT, ..NEWEST };
+        let plan = Plan { seed, sabotage, operations: sites::maintenance::INCIDENT, ..FULL };
         is_found(plan, 60, rule, sites::maintenance::run);
     }
 }
@@ -87,7 +87,7 @@ fn bugs_of_policies_and_groups_are_found() {
         (Sabotage::SwappedDeliveries, "order of a group", 2),
     ];
     for (sabotage, rule, seed) in bugs {
-        is_found(Plan { seed, sabotage, ..NEWEST }, 200, rule, run);
+        is_found(Plan { seed, sabotage, ..FULL }, 200, rule, run);
     }
 }
 
@@ -98,7 +98,7 @@ fn bugs_of_virtual_topics_are_found() {
         (Sabotage::RepeatedCopies, "virtual topics: once", 1),
     ];
     for (sabotage, rule, seed) in bugs {
-        is_found(Plan { seed, sabotage, ..NEWEST }, 60, rule, topics::run);
+        is_found(Plan { seed, sabotage, ..FULL }, 60, rule, topics::run);
     }
 }
 
@@ -111,18 +111,13 @@ fn bugs_of_hubs_and_branches_are_found() {
         (Sabotage::NoVirtualCopies, "delivered", 1),
     ];
     for (sabotage, rule, seed) in bugs {
-        is_found(Plan { seed, sabotage, operations: 300, ..NEWEST }, 60, rule, network::run_branches);
+        is_found(Plan { seed, sabotage, operations: 300, ..FULL }, 60, rule, network::run_branches);
     }
 }
 
 #[test]
 fn bugs_in_the_order_of_publications_are_found() {
     for (sabotage, seed) in [(Sabotage::NoOrderStamps, 1), (Sabotage::HastyFloor, 1)] {
-        is_found(
-            Plan { seed, sabotage, operations: 200, ..NEWEST },
-            60,
-            "order of a key",
-            network::run_order,
-        );
+        is_found(Plan { seed, sabotage, operations: 200, ..FULL }, 60, "order of a key", network::run_order);
     }
 }

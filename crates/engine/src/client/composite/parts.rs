@@ -9,13 +9,11 @@ use crate::command::{ConnId, ConsumerKey, ConsumerSource, ConsumerSpec, LinkNo};
 use crate::effect::{DeliverySource, Effect, Resolved, Step};
 use crate::federation;
 use crate::scheduler::Task;
-use crate::state::State;
 use crate::store::role::Role;
 use crate::store::temporary::Maker;
 use crate::topic::virtual_topic;
 use postroad_engine_api::Watch;
 use postroad_model::address::{Address, Kind};
-use postroad_model::compatibility::Behaviour;
 use postroad_model::dialect::{self, DEAD_LETTERS, Source};
 use postroad_model::name::queue_pattern_matches;
 use postroad_model::refusal::{Code, Refusal};
@@ -77,27 +75,11 @@ fn check(broker: &Broker, conn: ConnId, spec: &ConsumerSpec, sources: &[Source])
         );
         return Err(Refusal::new(Code::LimitReached, "source", text));
     }
-    let lacks_rule = |source: &&Source| {
-        let name = &source.address.name;
-        source.is_queue_pattern
-            && dialect::virtual_topic(name).is_some_and(dialect::is_pattern)
-            && broker.storage.state.settings.has_virtual_topics
-            && virtual_topic::rules(&broker.storage.state).is_empty()
-    };
-    if let Some(source) = sources.iter().find(lacks_rule) {
-        let name = &source.address.name;
-        let text = format!(
-            "wildcards are not supported in '{name}': list the queues explicitly, or configure a [[virtual_topic]]"
-        );
-        return Err(Refusal::new(Code::NotSupported, name, text));
-    }
     // A wildcard may match no queue yet, and then no part checks these.
-    if broker.storage.state.compatibility.has(Behaviour::WildcardNeedsPermission) {
-        for source in sources.iter().filter(|source| source.is_queue_pattern) {
-            broker.storage.state.check_queue_wildcard(broker.user_of(conn), &source.address.name)?;
-        }
+    for source in sources.iter().filter(|source| source.is_queue_pattern) {
+        broker.storage.state.check_queue_wildcard(broker.user_of(conn), &source.address.name)?;
     }
-    let selector = broker.selector_of(spec)?;
+    let selector = broker.selector_of(conn, spec)?;
     broker.check_budget(conn, selector.as_ref())
 }
 
@@ -118,7 +100,7 @@ fn insert(
         patterns.map(|(index, source)| (index, watch(&source.address.name))).collect();
     // ActiveMQ's name stands for the dead-letter queue of another name, unless a queue has it.
     let state = &broker.storage.state;
-    let for_alias = wildcards.iter().find(|(_, it)| takes_dead_letters(state, &it.pattern, DEAD_LETTERS));
+    let for_alias = wildcards.iter().find(|(_, it)| takes_dead_letters(&it.pattern, DEAD_LETTERS));
     let alias = for_alias.filter(|_| !state.queues.contains_key(DEAD_LETTERS)).map(|(index, _)| *index);
     wildcards.extend(alias.map(|index| (index, watch(&state.settings.dead_letter_queue))));
     let composite = Composite {
@@ -216,10 +198,8 @@ fn attach(
 }
 
 /// Whether a wildcard matches a dead-letter queue. One that begins with `*` or `>` does not: it would get its own failures back.
-fn takes_dead_letters(state: &State, pattern: &str, queue: &str) -> bool {
-    state.compatibility.has(Behaviour::DeadLetterWildcards)
-        && !pattern.starts_with(['*', '>'])
-        && queue_pattern_matches(pattern, queue)
+fn takes_dead_letters(pattern: &str, queue: &str) -> bool {
+    !pattern.starts_with(['*', '>']) && queue_pattern_matches(pattern, queue)
 }
 
 /// Attaches to a queue that a wildcard matches, unless it has a part, is closed to the user, or has dead letters that are not meant.
@@ -228,7 +208,7 @@ fn attach_matched(broker: &mut Broker, key: ConsumerKey, index: usize, queue: &s
     let composite = broker.clients.composites.all.get(&key).ok_or_else(ended)?;
     let is_new = state.queues.get(queue).is_none_or(|store| !composite.stores.contains(store));
     let is_meant = (queue != state.settings.dead_letter_queue && queue != DEAD_LETTERS)
-        || composite.wildcards.iter().any(|(_, it)| takes_dead_letters(state, &it.pattern, queue));
+        || composite.wildcards.iter().any(|(_, it)| takes_dead_letters(&it.pattern, queue));
     if !is_new || !is_meant {
         return Ok(());
     }

@@ -2,6 +2,7 @@
 
 use crate::admin::{Backlog, Drained, Response};
 use crate::broker::Broker;
+use crate::client::consume::parse_selector;
 use crate::client::place::Placed;
 use crate::federation::peer::activemq;
 use crate::federation::publication::remote_subscribers;
@@ -9,6 +10,7 @@ use crate::ingest::client::{Sender, Sent};
 use crate::ingest::event::Facts;
 use crate::ingest::{Body, Candidate, Source};
 use crate::store::dead_letter::Cause;
+use crate::subscription::inject;
 use crate::topic::{settings, subscribe, virtual_topic};
 use postroad_model::address::{Address, Kind, Options};
 use postroad_model::annotations::Delay;
@@ -33,7 +35,6 @@ pub(crate) fn drain(
     backlog: &Backlog,
     messages: Vec<Drained>,
 ) -> Result<Response, Refusal> {
-    activemq::check_level(&broker.storage.state, "drain")?;
     broker.storage.state.check_disk("drain")?;
     let store = prepare(broker, backlog)?;
     for Drained { digest, job, sent, mut message, passed, unusable } in messages {
@@ -63,7 +64,8 @@ pub(crate) fn drain(
             (Backlog::Subscription { .. }, _) => {
                 let log = broker.storage.topic_log();
                 broker.admit(log, Source::Broker, &candidate)?;
-                keep_for_subscription(broker, store, Sent::New(message.message), &facts, topic);
+                let body = broker.storage.state.bodies.take_in(Sent::New(message.message));
+                inject(broker, store, body, &facts, topic);
             }
             (Backlog::Neighbour { .. }, _) => {
                 broker.admit(store, Source::Broker, &candidate)?;
@@ -92,11 +94,7 @@ fn prepare(broker: &mut Broker, backlog: &Backlog) -> Result<StoreKey, Refusal> 
         Backlog::Subscription { client, name, topic, selector, no_local } => {
             check_object_name(name)?;
             settings::topics_to_subscribe(&broker.storage.state, topic)?;
-            let selector = broker
-                .storage
-                .state
-                .storable_selector(selector.as_deref())?
-                .map(|selector| selector.source().to_owned());
+            let selector = parse_selector(selector.as_deref())?.map(|selector| selector.source().to_owned());
             // Its first consumer gives it a user.
             let wanted = NamedObjectSettings {
                 selector,
@@ -220,26 +218,4 @@ fn dead_letter(
     is_stored.then_some(()).ok_or_else(|| {
         Refusal::new(Code::QueueFull, to, "a message can't be converted, and the dead-letter queue is full")
     })
-}
-
-/// A subscription's messages have the ids of publications. So the message is published under a topic that no filter matches.
-fn keep_for_subscription(
-    broker: &mut Broker,
-    queue: StoreKey,
-    sent: Sent,
-    facts: &Facts,
-    topic: Option<Arc<str>>,
-) {
-    if let Some(object) = broker.storage.state.stores[queue].backlog_of {
-        broker.storage.leave_group(broker.storage.state.objects[&object].reader);
-    }
-    let hidden = Extra { topic: Some(SOURCE.into()), is_local: true, ..Extra::default() };
-    let log = broker.storage.topic_log();
-    broker.storage.prove_identity(log);
-    let body = broker.storage.state.bodies.take_in(sent);
-    let id = broker.store_event(log, body, facts, Some(Arc::new(hidden)));
-    let event =
-        broker.storage.state.event(id, body, facts, Some(Arc::new(Extra { topic, ..Extra::default() })));
-    let after = broker.storage.work.step_under_way();
-    broker.storage.copy_into(queue, event, after, facts.durable);
 }

@@ -12,7 +12,6 @@ use crate::queue::dispatch::{Choice, Found};
 use crate::scheduler::Task;
 use crate::state::State;
 use crate::store::Store;
-use postroad_model::compatibility::Behaviour;
 use postroad_model::id::{EventId, FlowKey, StoreKey};
 use postroad_model::transit::Destination;
 use postroad_record::StoredEvent;
@@ -152,7 +151,7 @@ pub(crate) fn choose_in_lanes(broker: &mut Broker, key: StoreKey, tries: &mut us
     let store = &broker.storage.state.stores[key];
     let queue = store.expect_queue();
     let (turn, consumer) = queue.rings.first()?;
-    let line = pacing::line_of(broker, consumer).filter(|line| line.sends_ahead)?;
+    let line = pacing::line_of(broker, consumer).filter(|line| line.is_measured)?;
     let (is_full, large) = (line.is_full, line.ahead);
     let (state, flow) = (&broker.storage.state, &mut broker.clients.consumers[consumer]);
     let is_large = |id: EventId| state.bodies.size(store.log[id].event().body) > large;
@@ -203,8 +202,7 @@ pub(crate) fn choose_in_lanes(broker: &mut Broker, key: StoreKey, tries: &mut us
 
 /// Whether a flow is the only consumer of a queue of addressed messages, whose order across destinations is not promised.
 fn has_lanes(state: &State, store: &Store, consumer: ConsumerKey, is_detour: bool, flow: FlowKey) -> bool {
-    state.compatibility.has(Behaviour::DestinationLanes)
-        && !is_detour
+    !is_detour
         && state.federation.flows.outflows[flow].target.is_none()
         && store.expect_queue().rings.all().eq([consumer])
 }

@@ -5,7 +5,6 @@ use crate::federation::ownership::{Owner, relay_copies};
 use crate::state::State;
 use crate::store::Store;
 use crate::store::event_log::Hold;
-use postroad_model::compatibility::Behaviour;
 use postroad_model::id::StoreKey;
 use postroad_model::message::Incoming;
 use postroad_model::settings::PublisherDedupe;
@@ -21,7 +20,7 @@ pub(super) fn known_by<'m>(
 ) -> Option<Cow<'m, str>> {
     let id = message.message_id.as_deref().map(Cow::Borrowed);
     if !is_addressed(carried) || carried.provenance.is_returning() {
-        return id.filter(|_| carried.known_by_id && state.compatibility.has(Behaviour::NetworkDedupe));
+        return id.filter(|_| carried.known_by_id);
     }
     if carried.provenance.is_joined() {
         return None;
@@ -29,7 +28,6 @@ pub(super) fn known_by<'m>(
     let store = state.store(store)?;
     // The producers of a balanced queue connect anywhere, so its instances also check duplicate ids from other brokers.
     if store.queue().is_some_and(|queue| queue.settings.balance.is_some())
-        && state.compatibility.has(Behaviour::VendorProperties)
         && let Some(duplicate_id) = message.message.duplicate_id()
     {
         return Some(duplicate_id.into());

@@ -7,24 +7,20 @@ use crate::broker::Broker;
 use crate::client::consumer::Consumer;
 use crate::client::flow_window::LineShare;
 use crate::command::{ConnId, ConsumerKey};
-use crate::federation::peer::connection::{Concern, Link};
+use crate::federation::peer::connection::Link;
 use crate::scheduler::Task;
 use crate::state::State;
 use postroad_engine_api::LineReport;
-use postroad_model::compatibility::Behaviour;
 use postroad_model::definition::LinkSettings;
 
-/// The unwritten bytes up to which a route diverts by `prefetch` alone: below compatibility 0.7, and with a chosen `prefetch`.
-const COUNTED_BEFORE: u64 = 1 << 20;
+/// The unwritten bytes up to which a route with a chosen `prefetch` diverts by that alone.
 const COUNTED: u64 = 64 << 20;
 /// The most that a link gives ahead while many connections are not written to.
 const AHEAD_IN_CROWD: u64 = 512 << 10;
 
 /// Whether a link's routes are full by its window, and not by the count of their messages in flight (NET-407).
-pub(crate) fn is_elastic(state: &State, link: &Link) -> bool {
-    link.settings.prefetch == LinkSettings::DEFAULT_PREFETCH
-        && state.compatibility.has(Behaviour::LineWindow)
-        && !link.is_foreign()
+pub(crate) fn is_elastic(link: &Link) -> bool {
+    link.settings.prefetch == LinkSettings::DEFAULT_PREFETCH && !link.is_foreign()
 }
 
 /// Whether a flow is a route whose messages could go to somebody else.
@@ -35,11 +31,7 @@ fn has_rivals(state: &State, flow: &Consumer) -> bool {
 
 /// The unwritten bytes that a route may have in any case, because its messages are counted.
 fn counted_bytes(state: &State, conn: ConnId) -> u64 {
-    match state.federation.peers.of_conn(conn) {
-        Some(link) if is_elastic(state, link) => 0,
-        _ if state.compatibility.has(Behaviour::LineWindow) => COUNTED,
-        _ => COUNTED_BEFORE,
-    }
+    if state.federation.peers.of_conn(conn).is_some_and(is_elastic) { 0 } else { COUNTED }
 }
 
 /// The line of a flow, if its neighbour is a Postroad.
@@ -108,12 +100,7 @@ pub(crate) fn is_awaited(route: &Consumer) -> bool {
 /// A link's adapter reports.
 pub(crate) fn on_report(broker: &mut Broker, conn: ConnId, report: &LineReport) {
     let Some(link) = broker.storage.state.federation.peers.of_conn_mut(conn) else { return };
-    if link.line.replace(report.view).is_none() {
-        let text = "the peer runs a release before 0.7, so it ignores 'compression' and 'bandwidth': nothing is compressed, and \
-             only this broker's traffic is limited";
-        let is_ignored = !report.sends_ahead && link.settings.has_line_settings();
-        link.note(Concern::OlderPeer, is_ignored.then(|| text.to_owned()));
-    }
+    link.line = Some(report.view);
     let Some(line) = broker.clients.conns.get_mut(&conn).and_then(|it| it.line.as_deref_mut()) else {
         return;
     };

@@ -5,7 +5,6 @@ use crate::broker::Broker;
 use crate::command::ConnId;
 use crate::federation::flow::{receive, sender};
 use crate::federation::peer::connection::Link;
-use crate::federation::peer::roster;
 use crate::federation::publication::custody;
 use crate::ingest::arrive::Arrival;
 use crate::ingest::event::Facts;
@@ -74,8 +73,6 @@ pub(super) fn may_park(state: &State, conn: ConnId, key: StoreKey, refusal: &Ref
         && !state.federation.flows.parked.is_in_vain(key, store.next_id)
         && state.federation.peers.of_conn(conn).is_some_and(|link| link.settings.message_retry_count > 0)
         && letters.is_none_or(|key| state.check_room(&state.stores[*key], false, &[]).is_ok())
-        // A cluster's member of an earlier release would not move it on.
-        && roster::has_rosters(state)
 }
 
 /// Puts a message behind those that wait for its store. `None` if there are none.

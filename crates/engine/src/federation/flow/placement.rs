@@ -5,7 +5,6 @@ use crate::client::place::Placed;
 use crate::command::ConnId;
 use crate::federation::flow::redirect::Turn;
 use crate::federation::flow::{redirect, transit};
-use crate::federation::peer::roster;
 use crate::federation::publication::custody::repeated_for;
 use crate::federation::publication::{custody, rebuilt_hub};
 use crate::federation::routing::unrouted;
@@ -47,10 +46,7 @@ pub(crate) fn place_repeated(
     let transit = carried.transit.as_deref().cloned().unwrap_or_default();
     let further = repeated_for(&transit).filter(|broker| broker.0 != storage.state.broker_id);
     let store = match further {
-        // A cluster with a member of an earlier release has no rosters. It passes the publication on by the ways.
-        Some(broker) if carried.topic.is_some() && roster::has_rosters(&storage.state) => {
-            custody::take_custody(storage, broker)?
-        }
+        Some(broker) if carried.topic.is_some() => custody::take_custody(storage, broker)?,
         _ => topics,
     };
     Ok(Placement::to(store, Some(Arc::new(Transit { destination: None, ..transit }))))

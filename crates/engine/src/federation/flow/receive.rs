@@ -14,7 +14,7 @@ use crate::federation::flow::placement::{
     Placement, pinned, place_addressed, place_recalled, place_repeated,
 };
 use crate::federation::flow::{parked, receiver, redirect};
-use crate::federation::ownership::{entry_brokers, lost_relay, recall, relay_copies};
+use crate::federation::ownership::{entry_brokers, recall, relay_copies};
 use crate::federation::peer::activemq;
 use crate::federation::peer::connection;
 use crate::federation::peer::connection::Concern;
@@ -301,9 +301,7 @@ impl Intake<'_> {
         }
         let Placement { store, transit, mark } = match self.target {
             Some(store) if self.on_demand => {
-                if lost_relay::is_strict(&storage.state) {
-                    entry_brokers::note_arrival(storage, store, carried);
-                }
+                entry_brokers::note_arrival(storage, store, carried);
                 Placement::to(store, carried.transit.clone())
             }
             Some(store) if storage.state.fanout.log == Some(store) && is_addressed(carried) => {

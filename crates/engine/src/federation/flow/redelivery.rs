@@ -5,7 +5,6 @@ use crate::federation::flow::transit;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
-use postroad_model::compatibility::Behaviour;
 use postroad_model::id::{StoreKey, WallMs};
 use postroad_model::settings::RedeliverySettings;
 use postroad_model::transit::QueueTraits;
@@ -23,9 +22,6 @@ struct Told {
 
 /// The settings that a queue tells its neighbours. Those of a subscription's queue are the same everywhere.
 pub(super) fn told_by(state: &State, queue: &Store) -> Option<String> {
-    if !state.compatibility.has(Behaviour::InheritedSettings) {
-        return None;
-    }
     let held = queue.queue().filter(|_| !queue.role().is_subscription())?;
     let (settings, usual) = (&held.settings.redelivery, &state.resolver().rules.redelivery_of(&queue.name));
     let as_of = match queue.made_by {
@@ -53,9 +49,6 @@ fn read(state: &State, conn: ConnId, queue: &str, text: &str) -> Option<Told> {
 
 /// A neighbour begins to send to a queue on demand.
 pub(super) fn follow(storage: &mut Storage, conn: ConnId, store: StoreKey, traits: &QueueTraits) {
-    if !storage.state.compatibility.has(Behaviour::InheritedSettings) {
-        return;
-    }
     let (state, queue) = (&storage.state, &storage.state.stores[store]);
     let (Some(text), Some(held)) = (&traits.redelivery, queue.queue()) else { return };
     let neighbour = state.federation.peers.of_conn(conn).and_then(|link| link.neighbour_name());

@@ -19,8 +19,8 @@ use crate::storage::Storage;
 use crate::store::Store;
 use crate::store::event_log::Entry;
 use crate::store::role::Role;
+use crate::upgrade;
 use postroad_model::address::{Address, Kind, at_broker};
-use postroad_model::compatibility::Behaviour;
 use postroad_model::definition::Right;
 use postroad_model::id::{BodyId, BrokerId, EventId, FlowKey, StoreKey};
 use postroad_model::mention::Mention;
@@ -291,6 +291,10 @@ fn withhold(broker: &mut Broker, queue: StoreKey, id: EventId, key: FlowKey) -> 
     if !is_withheld(state, &state.federation.flows.outflows[key], &event) {
         return false;
     }
+    let receiver = event.extra.as_ref().and_then(|extra| custody::repeated_for(extra.transit.as_ref()?));
+    if receiver.is_none() && upgrade::dead_letter_publication(broker, queue, &event) {
+        return true;
+    }
     let flow = &mut broker.storage.state.federation.flows.outflows[key];
     flow.withheld += 1;
     if flow.withheld.is_power_of_two() {
@@ -302,7 +306,7 @@ fn withhold(broker: &mut Broker, queue: StoreKey, id: EventId, key: FlowKey) -> 
             "queued publication discarded: a link filter or an ACL entry now keeps it from the peer"
         );
     }
-    match event.extra.as_ref().and_then(|extra| custody::repeated_for(extra.transit.as_ref()?)) {
+    match receiver {
         Some(receiver) => custody::keep_again(broker, queue, &event, receiver),
         None => broker.take_out(queue, &[id], Removal::Forwarded),
     }
@@ -359,7 +363,7 @@ impl<'a> Giver<'a> {
                 interest_hops: extra.interest_hops,
                 topic: extra.topic.as_ref().map(ToString::to_string),
                 known_by_id: extra.message_id.is_some()
-                    && state.compatibility.has(Behaviour::NetworkDedupe)
+                    && !upgrade::has_local_id(state, event)
                     && (!store.is_transmission() || extra.provenance.is_returning()),
                 failure: extra
                     .dead

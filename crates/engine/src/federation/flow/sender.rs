@@ -12,12 +12,10 @@ use crate::federation::publication::custody;
 use crate::federation::routing::detour::{Detour, Detours};
 use crate::federation::routing::{demand, detour};
 use crate::scheduler::Task;
-use crate::state::inherit::POLICY_LEVEL;
 use crate::state::{LinkKey, State};
 use crate::storage::Storage;
 use crate::store::Store;
 use crate::store::role::Role;
-use postroad_model::compatibility::Behaviour;
 use postroad_model::definition::{CreditMode, Definition, Noun, OnRegress};
 use postroad_model::id::{EventId, FlowKey, StoreKey};
 use postroad_model::refusal::{Code, Refusal};
@@ -435,27 +433,19 @@ fn bid_farewell(storage: &mut Storage, conn: ConnId, to: &str) {
 /// The transmission queue of this name, made now if nothing has the name (RES-7).
 pub(crate) fn transmission_queue(storage: &mut Storage, name: &str) -> Result<StoreKey, Refusal> {
     check_transmission(&storage.state, name)?;
-    let max_priority = max_priority_of(&storage.state, name);
+    let max_priority = if Role::of(name).is_ordinary() { 9 } else { 0 };
     let Some(&key) = storage.state.queues.get(name) else {
         let settings = QueueSettings { transmission: true, max_priority, ..QueueSettings::default() };
         return Ok(storage.create_store(name, StoreDefinition::Queue(settings), MadeBy::Broker, true));
     };
     let store = &storage.state.stores[key];
     if store.made_by == MadeBy::Broker && store.expect_queue().settings.max_priority != max_priority {
-        // The compatibility has changed.
+        // A queue of release 0.3 or earlier has no priorities.
         let settings = QueueSettings { max_priority, ..store.expect_queue().settings.clone() };
         let definition = StoreDefinition::Queue(settings);
         storage.record(Record::StoreAltered { store: key, definition, made_by: MadeBy::Broker }, true);
     }
     Ok(key)
-}
-
-/// The highest priority level of a transmission queue that the broker creates. An earlier release in the cluster would reorder the
-/// events of joins by priority.
-fn max_priority_of(state: &State, name: &str) -> u8 {
-    let has_priorities =
-        state.compatibility.has(Behaviour::TransmissionPriority) && state.level >= POLICY_LEVEL;
-    if has_priorities && Role::of(name).is_ordinary() { 9 } else { 0 }
 }
 
 /// The flow from a queue to a neighbour, made now if there is none.
@@ -481,9 +471,8 @@ pub(crate) fn flow_to(storage: &mut Storage, queue: StoreKey, to: &str, target: 
 fn raise_floor(storage: &mut Storage, key: FlowKey, used: u64) {
     let by_clock = storage.state.now.wall.saturating_mul(NUMBERS_PER_MS).min(HIGHEST_BELIEVED / 2);
     let last = used.max(by_clock);
-    let floor = Record::NumbersUsed { flow: Some(key), last };
-    if last > storage.state.federation.flows.outflows[key].floor && storage.state.level >= floor.level() {
-        storage.record(floor, true);
+    if last > storage.state.federation.flows.outflows[key].floor {
+        storage.record(Record::NumbersUsed { flow: Some(key), last }, true);
     }
 }
 
@@ -509,7 +498,7 @@ fn attach_flow(storage: &mut Storage, key: FlowKey, conn: ConnId, anew: bool) {
     });
     let window = prefetch.filter(|_| on_demand);
     let link = storage.state.federation.peers.of_conn(conn);
-    let is_elastic = on_demand && link.is_some_and(|link| pacing::is_elastic(&storage.state, link));
+    let is_elastic = on_demand && link.is_some_and(|link| pacing::is_elastic(link));
     let store = storage.state.store(queue).filter(|_| on_demand);
     let traits = store.map(|store| transit::traits_of(&storage.state, store)).unwrap_or_default();
     let request = Box::new(FlowRequest { name, target, window, is_elastic, attach: attach.0, anew, traits });

@@ -8,7 +8,6 @@ use crate::federation::peer::connection::Link;
 use crate::federation::publication::subscription;
 use crate::federation::publication::subscription::register;
 use crate::state::State;
-use crate::state::inherit::POLICY_LEVEL;
 use crate::storage::Storage;
 use crate::store::Store;
 use crate::store::role::Role;
@@ -75,7 +74,6 @@ pub(super) fn may_fill(state: &State, conn: ConnId, queue: &str, outlet: &str) -
     };
     outlet != queue
         && check_queue_name(name).is_ok()
-        && (kind == DestinationKind::Queue || state.level >= POLICY_LEVEL)
         && state.check_bringing(conn, &subject).is_ok()
         && state.filters_let_in(conn, kind, name)
 }

@@ -6,19 +6,17 @@ use crate::federation::ownership::{
     entry_brokers, holdings, in_doubt, lost_relay, new_peers, recall, records, relay_copies, resend,
     route_history, slow_links, waits,
 };
-use crate::federation::peer::roster;
 use crate::federation::publication::session_takeover;
 use crate::federation::routing::leaf;
 use crate::federation::routing::{demand, idle_consumers};
 use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;
-use postroad_model::compatibility::Behaviour;
 use postroad_model::id::{BrokerId, StoreKey};
+use postroad_network::Key;
 use postroad_network::ownership::{
     Action, Assignment, DEPARTURE_MS, Event, KeySet, LocalQueue, Peers, Rank, Review, WHOLE_QUEUE, Wishes,
 };
-use postroad_network::{Feature, Key};
 use postroad_record::MadeBy;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -122,9 +120,6 @@ pub(crate) fn review(broker: &mut Broker, name: &Arc<str>) {
     }
     let mut local = key.map(|key| describe(broker, key)).unwrap_or_default();
     let state = &mut broker.storage.state;
-    if !roster::has_rosters(state) {
-        return;
-    }
     let Some(network) = state.federation.routing.network.as_mut() else { return };
     let is_known = state.federation.ownership.agreements.knows(name)
         || state.federation.ownership.recalls.contains_key(name)
@@ -136,13 +131,13 @@ pub(crate) fn review(broker: &mut Broker, name: &Arc<str>) {
         // A hub hears of every queue of its leaves, and finding a circle takes time in proportion to their number.
         return;
     }
-    let mut peers = network.peers(name, state.compatibility);
+    let mut peers = network.peers(name);
     if key.is_some_and(|key| leaf::follow_keys(&mut broker.storage, key, &peers)) {
-        let State { federation, compatibility, .. } = &mut broker.storage.state;
-        peers =
-            federation.routing.network.as_mut().map_or(peers, |network| network.peers(name, *compatibility));
+        let network = broker.storage.state.federation.routing.network.as_mut();
+        peers = network.map_or(peers, |network| network.peers(name));
     }
     let circle = peers.circle().clone();
+    let has_outdated_member = peers.has_outdated_member();
     let in_doubt = review_doubts(broker, name, key, &peers);
     let rerouted = key.map(|key| route_history::review(broker, key)).unwrap_or_default();
     let state = &mut broker.storage.state;
@@ -176,7 +171,7 @@ pub(crate) fn review(broker: &mut Broker, name: &Arc<str>) {
         holdings::follow_missed_claims(&mut broker.storage, key);
         hold_groups(broker, key);
         route_history::review_bounced(broker, key);
-        allow_resending(&mut broker.storage.state, key, &circle);
+        allow_resending(&mut broker.storage.state, key, has_outdated_member);
         let has_claims =
             have_claims || broker.storage.state.federation.ownership.agreements.is_claiming(name);
         relay_copies::ask(&mut broker.storage, key, has_claims);
@@ -184,12 +179,9 @@ pub(crate) fn review(broker: &mut Broker, name: &Arc<str>) {
 }
 
 /// Decides whether messages of a queue may be resent. That takes a second link, and relays that withhold their copies.
-fn allow_resending(state: &mut State, key: StoreKey, circle: &BTreeSet<BrokerId>) {
-    let is_possible = lost_relay::is_strict(state) && state.federation.peers.links.len() > 1;
-    let Some(network) = &state.federation.routing.network else { return };
+fn allow_resending(state: &mut State, key: StoreKey, has_outdated_member: bool) {
     if let Some(owners) = &mut state.stores[key].expect_queue_mut().routes.owners {
-        let is_safe = |it: &BrokerId| network.is_other_leaf(*it) || network.has_feature(*it, Feature::Copies);
-        owners.may_resend = is_possible && circle.iter().all(is_safe);
+        owners.may_resend = state.federation.peers.links.len() > 1 && !has_outdated_member;
     }
 }
 
@@ -251,7 +243,7 @@ fn describe(broker: &Broker, key: StoreKey) -> LocalQueue {
     let mut local = LocalQueue::existing()
         // The queue of a subscription has the same settings everywhere, so nobody inherits them.
         .defined_exclusive(queue.settings.exclusive && !store.role().is_subscription())
-        .inheriting_settings(is_auto_created && state.compatibility.has(Behaviour::InheritedSettings))
+        .inheriting_settings(is_auto_created)
         .with_remote_messages(!store.came_from.is_empty())
         .with_last_owned(records::last_owned(state, &store.name))
         .with_forwarded(route_history::forwarded_keys(state, key))
@@ -331,7 +323,7 @@ fn send_home(
     let mut sweep = broker.storage.state.federation.ownership.recalls.remove(name).unwrap_or_default();
     let is_complete = sweep.go_on(broker, key, keys, circle);
     let state = &mut broker.storage.state;
-    let is_returning = !is_complete && (recall::awaits_all(state, name) || sweep.is_moving());
+    let is_returning = !is_complete && (recall::awaits_all(name) || sweep.is_moving());
     let event = Event::SentHome { is_complete, is_returning, moves: sweep.moves };
     state.federation.ownership.agreements.handle(name, event, state.now.mono);
     state.federation.ownership.recalls.insert(Arc::clone(name), sweep);

@@ -1,12 +1,11 @@
-//! The entry brokers of a queue's messages. At compatibility 0.4 their names are on disk, so that messages can return to one that is
+//! The entry brokers of a queue's messages. Their names are on disk, so that messages can return to one that is
 //! unreachable, also after a restart (NET-1307).
 
+use crate::federation::ownership::recall;
 use crate::federation::ownership::records;
 use crate::federation::ownership::records::Fact;
-use crate::federation::ownership::{lost_relay, recall};
 use crate::state::State;
 use crate::storage::Storage;
-use postroad_model::compatibility::Behaviour;
 use postroad_model::id::{BrokerId, StoreKey};
 use postroad_model::transit::Carried;
 use postroad_network::ownership::{KeySet, Peers, WHOLE_QUEUE};
@@ -24,8 +23,7 @@ pub(super) fn name_of(state: &State, queue: StoreKey, broker: BrokerId) -> Optio
 /// Whether a queue has messages that may have to return. Earlier ones can be at a former owner, even if no other broker is reachable.
 /// A subscriber does not wait for those (NS-7).
 pub(super) fn may_return(state: &State, queue: StoreKey) -> bool {
-    lost_relay::is_strict(state)
-        && !state.stores[queue].role().is_subscription()
+    !state.stores[queue].role().is_subscription()
         && !state.stores[queue].came_from.is_empty()
         && state
             .federation
@@ -43,7 +41,7 @@ fn is_known(state: &State, queue: StoreKey, broker: BrokerId) -> bool {
 #[cold]
 pub(crate) fn note_arrival(storage: &mut Storage, queue: StoreKey, carried: &Carried) {
     let Some(&broker) = carried.transit.as_ref().and_then(|transit| transit.path.first()) else { return };
-    if is_known(&storage.state, queue, broker) || is_undecided(&mut storage.state, broker) {
+    if is_known(&storage.state, queue, broker) || !storage.state.federation.is_there(broker) {
         return;
     }
     let State { federation, stores, .. } = &mut storage.state;
@@ -102,7 +100,7 @@ fn follow(storage: &mut Storage, queue: StoreKey, peers: &Peers) {
 /// Names the unreachable entry brokers to which other members return messages. Those that arrived here after such a broker was lost
 /// are younger, and must follow.
 fn adopt(storage: &mut Storage, queue: StoreKey, peers: &Peers) {
-    if !lost_relay::is_strict(&storage.state) || storage.state.stores[queue].came_from.is_empty() {
+    if storage.state.stores[queue].came_from.is_empty() {
         return;
     }
     for name in peers.absent_homes() {
@@ -119,17 +117,11 @@ fn adopt(storage: &mut Storage, queue: StoreKey, peers: &Peers) {
     }
 }
 
-/// Whether an entry broker is unreachable, so that it is not known whether it shares the queue. Below compatibility 0.7 it counts as
-/// not sharing it.
-fn is_undecided(state: &mut State, broker: BrokerId) -> bool {
-    state.compatibility.has(Behaviour::OrderWithoutClocks) && !state.federation.is_there(broker)
-}
-
 /// The name of an unreachable entry broker to which nothing returns, because its messages have arrived after it was lost.
 pub(super) fn missing_name(state: &mut State, queue: StoreKey, broker: BrokerId) -> Option<Arc<str>> {
     let is_lost = !is_known(state, queue, broker)
         && !state.stores[queue].role().is_subscription()
-        && is_undecided(state, broker);
+        && !state.federation.is_there(broker);
     let roster = state.federation.peers.rosters.all.get(&broker).filter(|it| is_lost && !it.is_retired());
     roster.map(|it| it.name.as_str().into())
 }

@@ -1,4 +1,4 @@
-//! Keyed messages that have left this broker, and are not known to be consumed or back home. At compatibility 0.4, later messages of
+//! Keyed messages that have left this broker, and are not known to be consumed or back home. Later messages of
 //! their keys wait while the broker that may hold them is unreachable (NET-1307).
 //!
 //! An unreachable broker can't be asked, so each broker asks its neighbours in advance which keys they are done with. A neighbour is
@@ -198,8 +198,7 @@ pub(super) struct Question {
     is_neighbour: bool,
     /// Whether the question has also taken the same links as the messages.
     is_direct: bool,
-    /// In a reply: the keys whose messages may have gone on from there to another owner. Also those that are on a trail there, for
-    /// which a broker below compatibility 0.4 has no holdings.
+    /// In a reply: the keys whose messages may have gone on from there to another owner. Also those that are on a trail there.
     on_trails: KeySet,
 }
 
@@ -219,7 +218,7 @@ pub(crate) fn restore(state: &mut State) {
     state.federation.ownership.holdings.by_queue = all;
 }
 
-/// Notes that a neighbour gets messages of these keys, unless its release would never say that it is done with them.
+/// Notes that a neighbour gets messages of these keys, unless it is ActiveMQ, which would never say that it is done with them.
 pub(super) fn note_given(
     storage: &mut Storage,
     queue: &Arc<str>,
@@ -230,7 +229,7 @@ pub(super) fn note_given(
     let federation = &storage.state.federation;
     let replies = || {
         let neighbour = federation.routing.named_brokers.get(to).zip(federation.routing.network.as_ref());
-        neighbour.is_some_and(|(neighbour, network)| network.follows_recalls(*neighbour))
+        neighbour.is_some_and(|(neighbour, network)| network.takes_part(*neighbour))
     };
     if federation.ownership.holdings.of(queue).any(|it| it.target == target && it.to == *to) || replies() {
         add(storage, queue, to, target, given);
@@ -276,7 +275,7 @@ fn add(storage: &mut Storage, queue: &Arc<str>, to: &Arc<str>, target: Target, g
 pub(crate) fn note_returns(storage: &mut Storage, flow: FlowKey, events: impl Iterator<Item = EventId>) {
     let flow = &storage.state.federation.flows.outflows[flow];
     let (over, to) = (flow.queue, Arc::clone(&flow.to));
-    if !lost_relay::is_strict(&storage.state) || !storage.state.stores[over].is_transmission() {
+    if !storage.state.stores[over].is_transmission() {
         return;
     }
     for id in events {
@@ -344,8 +343,7 @@ pub(super) fn review(
             Target::Home(_) => false,
         };
         holding.unshared_since = is_unshared.then(|| holding.unshared_since.unwrap_or(state.now.mono));
-        let is_void = !lost_relay::is_strict(state)
-            || holding.unshared_since.is_some_and(|since| state.now.mono >= since + GRACE_MS)
+        let is_void = holding.unshared_since.is_some_and(|since| state.now.mono >= since + GRACE_MS)
             || matches!(holding.target, Target::Owner(owner) if state.federation.is_gone(owner))
             || (neighbour.is_none() && state.federation.is_left_behind(&holding.to))
             || holding.home().is_some_and(|home| state.federation.peers.rosters.is_retired(home));

@@ -1,4 +1,4 @@
-//! Messages that an unreachable relay may hold. At compatibility 0.4, later messages of their keys wait for them (NET-1307).
+//! Messages that an unreachable relay may hold. Later messages of their keys wait for them (NET-1307).
 //!
 //! A relay keeps the order of a key. So it holds nothing of a key if the last message that it was given has reached the owner.
 //! The broker before the relay asks the owner for that, and the other keys count as in doubt.
@@ -23,7 +23,6 @@ use crate::storage::Storage;
 use crate::store::Store;
 use crate::store::event_log::Hold;
 use crate::store::origins::Verdict;
-use postroad_model::compatibility::Behaviour;
 use postroad_model::id::{BrokerId, EventId, Origin, StoreKey};
 use postroad_network::Control;
 use postroad_network::ownership::{KeySet, WHOLE_QUEUE};
@@ -95,7 +94,7 @@ pub(super) struct Latest {
     missing_replies: usize,
     /// Whether the owner has answered a whole question since the last message was given.
     is_answered: bool,
-    /// Whether it has listed the messages that it lacks. An owner of release 0.4 does not, and can't refuse copies.
+    /// Whether it has listed the messages that it lacks.
     can_refuse: bool,
 }
 
@@ -202,13 +201,13 @@ pub(crate) struct Arrivals {
     /// The brokers between the one that asks and the receiver, beginning with the former.
     path: Vec<BrokerId>,
     origins: Vec<Origin>,
-    /// In a reply: the other messages of the question. Release 0.4 leaves them out.
+    /// In a reply: the other messages of the question.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     lacking: BTreeSet<Origin>,
     /// A relay's question which of the messages their entry broker has resent, and the reply.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     resent: Option<Box<Verdicts>>,
-    /// Whether the queue is to refuse the lacking messages from now on. Release 0.4 drops the flag, so its reply lacks it.
+    /// Whether the queue is to refuse the lacking messages from now on.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     is_final: bool,
     /// A question about keys, in place of one about messages.
@@ -217,23 +216,14 @@ pub(crate) struct Arrivals {
     /// Whether the reply has come over a link that may not carry the queue. It then removes no message.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     is_unverified: bool,
-    /// In a reply: no message that has left the queue for its entry broker is still on its way. Releases before 0.6 drop the flag.
+    /// In a reply: no message that has left the queue for its entry broker is still on its way.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     has_no_returns: bool,
-}
-
-/// Whether messages wait for an unreachable broker without a time limit.
-#[inline]
-pub(crate) fn is_strict(state: &State) -> bool {
-    state.compatibility.has(Behaviour::OrderThroughOutages)
 }
 
 /// The keys of a queue that unreachable relays may hold, if their owners are in `circle`. Asks these owners about them.
 pub(super) fn stuck(storage: &mut Storage, queue: StoreKey, circle: &BTreeSet<BrokerId>) -> Vec<Stuck> {
     let (mut stuck, mut questions) = (Vec::new(), Vec::new());
-    if !is_strict(&storage.state) {
-        return stuck;
-    }
     let State { federation, stores, now, .. } = &mut storage.state;
     let Some(mut trails) = federation.ownership.route_histories.remove(&queue) else { return stuck };
     for trail in &mut trails.all {
@@ -411,8 +401,7 @@ pub(crate) fn hear_question(storage: &mut Storage, conn: ConnId, mut question: A
         let is_lacking =
             |origin: &mut Origin| state.judge_origin(&state.stores[queue], *origin) != Verdict::Duplicate;
         question.lacking = question.origins.extract_if(.., is_lacking).collect();
-        question.has_no_returns = is_strict(state)
-            && recall::leaving(state, &question.queue).next().is_none()
+        question.has_no_returns = recall::leaving(state, &question.queue).next().is_none()
             && state.federation.ownership.holdings.relays_of_returns(&question.queue).next().is_none();
         pass_reply(storage, question);
     }

@@ -49,7 +49,7 @@ use crate::store::Store;
 use postroad_model::id::{BrokerId, EventId, StoreKey, WallMs};
 use postroad_model::provenance::Provenance;
 use postroad_network::Key;
-use postroad_network::ownership::{Agreements, KeySet, WHOLE_QUEUE, is_local};
+use postroad_network::ownership::{Agreements, KeySet, WHOLE_QUEUE};
 use postroad_record::StoredEvent;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -164,7 +164,7 @@ fn owners_of(store: &Store) -> Option<&Owners> {
 /// The brokers that share a queue with this one, this one included.
 pub(crate) fn circle_of(state: &mut State, queue: &str) -> BTreeSet<BrokerId> {
     let network = state.federation.routing.network.as_mut();
-    network.map(|network| network.owner_circle(&queue.into(), state.compatibility)).unwrap_or_default()
+    network.map(|network| network.owner_circle(&queue.into())).unwrap_or_default()
 }
 
 /// The owner of a message of a queue. One that is not in memory counts as having no group.
@@ -192,7 +192,7 @@ fn assigned_owner(state: &State, store: &Store, event: &StoredEvent) -> Owner {
         return Owner::Any;
     }
     let Some(key) = owners.key_of(queue, state.bodies.get(event.body)) else {
-        return key_of_ungrouped(state, store).map_or(Owner::Any, Owner::Unsettled);
+        return key_of_ungrouped(store).map_or(Owner::Any, Owner::Unsettled);
     };
     if owners.assignment.own().has(key) {
         // The next consumer here may be younger than one at another broker.
@@ -203,9 +203,6 @@ fn assigned_owner(state: &State, store: &Store, event: &StoredEvent) -> Owner {
     let Some(owner) = owners.assignment.remote_owner(key) else {
         return Owner::Unsettled(key);
     };
-    if is_local(state.compatibility, &store.name) && !queue.rings.is_empty() {
-        return Owner::Any;
-    }
     if owners.assignment.has_sole_owner()
         && !queue.rings.is_empty()
         && !queue.settings.paused
@@ -215,7 +212,7 @@ fn assigned_owner(state: &State, store: &Store, event: &StoredEvent) -> Owner {
         return Owner::Unsettled(key);
     }
     // As on one broker, a message that the owner of its group does not select, or has refused, is for all others (QU-11).
-    let was_passed_on = was_passed_on(state, event, owner);
+    let was_passed_on = was_passed_on(event, owner);
     let is_not_for = |there: &RemoteConsumers| {
         unforwarded::stays(state, store, event, there).is_some()
             || (key != WHOLE_QUEUE && (was_passed_on || !replay::selects(state, event, there)))
@@ -237,17 +234,14 @@ fn is_held(state: &State, store: &Store, event: &StoredEvent, key: u16) -> bool 
 
 /// The key with which messages without a group wait and go home, if they do now (NET-1302).
 #[inline]
-fn key_of_ungrouped(state: &State, store: &Store) -> Option<u16> {
-    owners_of(store)?.assignment.key_of_ungrouped().filter(|key| is_awaited(state, store, *key))
+fn key_of_ungrouped(store: &Store) -> Option<u16> {
+    owners_of(store)?.assignment.key_of_ungrouped().filter(|key| is_awaited(store, *key))
 }
 
 /// Whether a message has left a broker that owned its group. It may also have passed that broker before it became the owner.
-fn was_passed_on(state: &State, event: &StoredEvent, owner: BrokerId) -> bool {
-    // Release 0.3 sets no mark.
-    let sets_marks =
-        || state.federation.routing.network.as_ref().is_some_and(|network| network.follows_recalls(owner));
+fn was_passed_on(event: &StoredEvent, owner: BrokerId) -> bool {
     transit::passed(event).is_some_and(|path| path.contains(&owner))
-        && (event.extra.as_ref().is_some_and(|extra| extra.provenance.is_passed_on()) || !sets_marks())
+        && event.extra.as_ref().is_some_and(|extra| extra.provenance.is_passed_on())
 }
 
 /// Marks a leaving message as passed on, if this broker owns its group.
@@ -262,9 +256,6 @@ pub(crate) fn mark_if_owned(state: &State, store: &Store, event: &StoredEvent, p
 
 /// Whether a consumer here that wants a message must not have it now. If its key has no owner, this broker will claim it.
 pub(crate) fn is_kept_from_consumers(state: &State, store: &Store, id: EventId) -> bool {
-    if is_local(state.compatibility, &store.name) {
-        return false;
-    }
     match (owner_of(state, store, store.log[id].event()), owners_of(store)) {
         (Owner::Unsettled(key), Some(owners)) => {
             owners.wishes.borrow_mut().want(key);
@@ -279,17 +270,12 @@ pub(crate) fn holds_up_queue(state: &State, store: &Store, id: EventId) -> bool 
     let event = store.log[id].event();
     let Owner::Unsettled(key) = owner_of(state, store, event) else { return false };
     relay_copies::awaits_reply(state, store, event)
-        || (is_awaited(state, store, key) && !is_held(state, store, event, key))
+        || (is_awaited(store, key) && !is_held(state, store, event, key))
 }
 
 /// Whether all later messages of a queue wait while one of this group does.
-fn is_awaited(state: &State, store: &Store, key: u16) -> bool {
-    let Some(owners) = owners_of(store) else { return false };
-    let is_in_vain = owners.assignment.is_overdue() && !lost_relay::is_strict(state);
-    !is_in_vain
-        && !is_local(state.compatibility, &store.name)
-        && owners.assignment.is_awaited(key)
-        && !owners.in_doubt.has(key)
+fn is_awaited(store: &Store, key: u16) -> bool {
+    owners_of(store).is_some_and(|owners| owners.assignment.is_awaited(key) && !owners.in_doubt.has(key))
 }
 
 /// Whether a message must not take any route now. If its group has no owner, a broker with consumers is asked to claim it.

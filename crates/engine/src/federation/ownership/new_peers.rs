@@ -3,11 +3,9 @@
 
 use crate::ConnId;
 use crate::admin::BlockedView;
-use crate::federation::ownership::{lost_relay, waits};
+use crate::federation::ownership::waits;
 use crate::state::State;
-use postroad_model::compatibility::Behaviour;
 use postroad_model::id::{BrokerId, StoreKey};
-use postroad_network::Feature;
 use postroad_network::ownership::GRACE_MS;
 use std::collections::BTreeSet;
 
@@ -33,7 +31,7 @@ impl NewPeer {
 
 /// A neighbour has connected.
 pub(crate) fn note_connected(state: &mut State, neighbour: BrokerId, is_leaf: bool) {
-    if lost_relay::is_strict(state) && !neighbour.is_foreign() {
+    if !neighbour.is_foreign() {
         let peer = NewPeer { since: state.now.mono, is_leaf, ..NewPeer::default() };
         state.federation.ownership.new_peers.insert(neighbour, peer);
     }
@@ -73,18 +71,14 @@ pub(crate) fn must_wait(State { federation, .. }: &mut State, queue: StoreKey, c
     true
 }
 
-/// Ends the waits for neighbours whose entries have arrived, and those beyond their `order_timeout`. An older neighbour may never
-/// confirm its entries, and a crowded table may never get them all, so those waits have a built-in time limit.
+/// Ends the waits for neighbours whose entries have arrived, and those beyond their `order_timeout`. A crowded table may never
+/// get them all, so those waits have a built-in time limit.
 pub(crate) fn follow_table(state: &mut State) {
     let mut peers = std::mem::take(&mut state.federation.ownership.new_peers);
     let (now, mut has_ended) = (state.now.mono, false);
     if let Some(network) = &state.federation.routing.network {
-        let is_patient = |peer: BrokerId| {
-            state.compatibility.has(Behaviour::OrderWithoutClocks)
-                && state.federation.peers.conn_to(peer).is_some()
-                && (network.has_feature(peer, Feature::Order) || !network.is_complete(peer))
-                && !network.is_crowded()
-        };
+        let is_patient =
+            |peer: BrokerId| state.federation.peers.conn_to(peer).is_some() && !network.is_crowded();
         peers.retain(|id, peer| {
             let waited = now.saturating_sub(peer.since);
             let timeout = |queue| state.store(queue).and_then(|_| waits::own_timeout(state, Some(queue)));

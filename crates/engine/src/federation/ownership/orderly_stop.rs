@@ -9,7 +9,6 @@ use crate::federation::routing::offline_rosters::Word;
 use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;
-use postroad_network::Feature;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Milliseconds for which a drained link waits for its neighbour to settle.
@@ -48,9 +47,7 @@ pub(crate) fn follow(storage: &mut Storage) {
     let mut words = Vec::new();
     if storage.state.runtime.is_stopping && federation.ownership.stops.unsettled.is_none() {
         let settles = |link: &&Link| {
-            link.peer()
-                .zip(federation.routing.network.as_ref())
-                .is_some_and(|(peer, it)| it.has_feature(peer, Feature::Outages))
+            link.peer().zip(federation.routing.network.as_ref()).is_some_and(|(peer, it)| it.takes_part(peer))
         };
         let conns: BTreeSet<ConnId> =
             federation.peers.links.values().filter(settles).filter_map(|link| link.conn).collect();
@@ -77,7 +74,7 @@ pub(crate) fn settle_drained(storage: &mut Storage, conn: ConnId) -> bool {
     let now = storage.state.now.mono;
     let federation = &mut storage.state.federation;
     let peer = federation.peers.of_conn(conn).and_then(Link::peer).zip(federation.routing.network.as_ref());
-    if !peer.is_some_and(|(peer, it)| it.has_feature(peer, Feature::Outages)) {
+    if !peer.is_some_and(|(peer, it)| it.takes_part(peer)) {
         return true;
     }
     if let Some(drain) = federation.ownership.stops.drains.get(&conn) {

@@ -12,7 +12,7 @@ use crate::federation::ownership::in_doubt::{RESOLVE, Stuck};
 use crate::federation::ownership::records;
 use crate::federation::ownership::records::Fact;
 use crate::federation::ownership::{
-    Owner, circle_of, entry_brokers, key_of_ungrouped, lost_relay, relay_copies, resend, route_history,
+    Owner, circle_of, entry_brokers, key_of_ungrouped, relay_copies, resend, route_history,
 };
 use crate::federation::peer::connection::Link;
 use crate::federation::routing::leaf;
@@ -226,7 +226,7 @@ impl Recall {
                     let queue = state.stores[key].expect_queue();
                     let of =
                         queue.routes.owners.as_ref().and_then(|it| it.key_of(queue, state.bodies.get(body)));
-                    let of = of.or_else(|| key_of_ungrouped(state, &state.stores[key]).filter(|_| is_there));
+                    let of = of.or_else(|| key_of_ungrouped(&state.stores[key]).filter(|_| is_there));
                     // If this broker has all undelivered messages of an absent one, they keep their order from here.
                     let has_all = |of| {
                         is_direct
@@ -341,15 +341,15 @@ pub(super) fn forget(storage: &mut Storage, queue: &Arc<str>) {
 }
 
 /// Whether a claim waits until all messages of a queue are home. A subscriber does not wait for a broker that hangs (NS-1).
-pub(super) fn awaits_all(state: &State, queue: &str) -> bool {
-    lost_relay::is_strict(state) && topics_of_queue(queue).is_none()
+pub(super) fn awaits_all(queue: &str) -> bool {
+    topics_of_queue(queue).is_none()
 }
 
 /// The keys of which earlier messages have gone home to some entry brokers, while later ones may still be here. If their claim ends
 /// before these have followed, as when the claimant is cut off, they wait for a recall.
 pub(super) fn partly_returned(state: &State, queue: &str, is_meant: impl Fn(BrokerId) -> bool) -> KeySet {
     let recalls = &state.federation.ownership.recalls;
-    let sweep = recalls.get(queue).filter(|it| !it.homes.is_empty() && awaits_all(state, queue));
+    let sweep = recalls.get(queue).filter(|it| !it.homes.is_empty() && awaits_all(queue));
     let homes = sweep.into_iter().flat_map(|sweep| &sweep.homes);
     KeySet::union(homes.filter(|(home, _)| is_meant(**home)).map(|(_, keys)| *keys))
 }
@@ -582,7 +582,7 @@ pub(crate) fn note_passing(storage: &mut Storage, over: StoreKey, id: EventId) {
     let mut sweep = state.federation.ownership.recalls.remove(&name).unwrap_or_default();
     sweep.note(over, id);
     let home = state.federation.routing.named_brokers.get(to.broker.as_str()).copied();
-    if let Some((&queue, home)) = state.queues.get(&name).zip(home).filter(|_| awaits_all(state, &name)) {
+    if let Some((&queue, home)) = state.queues.get(&name).zip(home).filter(|_| awaits_all(&name)) {
         let keys = sweep.keys | route_history::key_in(state, queue, event).into_iter().collect();
         sweep.note_home(storage, queue, home, keys);
     }

@@ -2,7 +2,6 @@
 
 use crate::federation::ownership::Ownership;
 use crate::state::State;
-use crate::state::inherit::POLICY_LEVEL;
 use crate::storage::Storage;
 use postroad_model::id::BrokerId;
 use postroad_network::ownership::KeySet;
@@ -45,11 +44,9 @@ pub(super) fn record(queue: &str, fact: Fact<'_>, keys: KeySet) -> Record {
     Record::RouteTaken { queue: queue.to_owned(), to, owner, keys: keys.to_words() }
 }
 
-/// Writes such records, unless a member of the cluster can't read them.
+/// Writes such records.
 pub(super) fn write(storage: &mut Storage, records: impl IntoIterator<Item = Record>) {
-    if storage.state.level >= POLICY_LEVEL {
-        records.into_iter().for_each(|record| storage.record(record, true));
-    }
+    records.into_iter().for_each(|record| storage.record(record, true));
 }
 
 /// The keys of a queue that this broker was the last to own.
@@ -64,7 +61,7 @@ pub(super) fn set_last_owned(storage: &mut Storage, queue: &str, keys: KeySet) {
     let before = last_owned(&storage.state, queue);
     if !(before - keys).is_empty() {
         write(storage, [record(queue, Fact::LastOwned, keys)]);
-    } else if before != keys && storage.state.level >= POLICY_LEVEL {
+    } else if before != keys {
         storage.record_unawaited(record(queue, Fact::LastOwned, keys));
     }
 }

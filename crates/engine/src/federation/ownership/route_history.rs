@@ -10,7 +10,6 @@ use crate::federation::ownership::groups::{Group, GroupFilter};
 use crate::federation::ownership::holdings;
 use crate::federation::ownership::holdings::{Given, Target};
 use crate::federation::ownership::in_doubt::Stuck;
-use crate::federation::ownership::lost_relay;
 use crate::federation::ownership::lost_relay::Latest;
 use crate::federation::ownership::recall;
 use crate::federation::ownership::records;
@@ -237,7 +236,7 @@ pub(crate) fn check_crossing(
     let unfinished = transit::passed(event)
         .map(|path| recall::partly_returned(state, &store.name, |home| path.first() == Some(&home)));
     if let Some(keys) = unfinished.filter(|keys| keys.has(key)) {
-        let wait = if is_awaited(state, store, key) { Wait::Queue } else { Wait::Key };
+        let wait = if is_awaited(store, key) { Wait::Queue } else { Wait::Key };
         reroute(storage, queue, keys & remote_keys(store));
         return Err(wait);
     }
@@ -246,7 +245,7 @@ pub(crate) fn check_crossing(
         return Err(Wait::Key);
     }
     if trails.bounced.0.has(key) {
-        return Err(if is_awaited(state, store, key) { Wait::Queue } else { Wait::Key });
+        return Err(if is_awaited(store, key) { Wait::Queue } else { Wait::Key });
     }
     let to = state.federation.peers.of_conn(conn).and_then(Link::neighbour_name);
     // A lost relay delays only the groups that it was given.
@@ -263,8 +262,7 @@ pub(crate) fn check_crossing(
     let skipped = trails.skipped.get(&conn).map(|keys| (*keys, None));
     let Some((keys, former)) = against.chain(skipped).find(|(keys, _)| keys.has(key)) else { return Ok(()) };
     // A broker with the only consumers can take groups without a claim, which leaves the trails to their former owner.
-    let holds_queue =
-        key != WHOLE_QUEUE && former.is_some_and(|it| it != owner) && is_awaited(state, store, key);
+    let holds_queue = key != WHOLE_QUEUE && former.is_some_and(|it| it != owner) && is_awaited(store, key);
     // One recall serves all keys of that trail. If the recall of this key is put off, the others must not be recalled again and again.
     if !trails.rerouted.has(key) {
         let keys = if holds_queue { remote_keys(store) } else { keys & remote_keys(store) };
@@ -352,8 +350,8 @@ pub(crate) fn recall_stranded(storage: &mut Storage, queue: StoreKey, id: EventI
         }
     }
     let state = &storage.state;
-    let can_return = home.is_some()
-        && state.federation.routing.network.as_ref().is_some_and(|it| it.follows_recalls(owner));
+    let can_return =
+        home.is_some() && state.federation.routing.network.as_ref().is_some_and(|it| it.takes_part(owner));
     let Some(key) = key_of(state, queue, id).filter(|_| can_return) else { return false };
     reroute(storage, queue, KeySet::of(key));
     true
@@ -380,8 +378,7 @@ pub(crate) fn note_given(storage: &mut Storage, queue: StoreKey, id: EventId, to
     else {
         return;
     };
-    let is_strict = lost_relay::is_strict(state);
-    let is_watched = is_strict && state.federation.routing.named_brokers.get(to) != Some(&owner);
+    let is_watched = state.federation.routing.named_brokers.get(to) != Some(&owner);
     let group = Group::of(key, state.bodies.get(of.log[id].event().body));
     let is_resendable = relay_copies::resendable_for(state, of, of.log[id].event(), to).is_some();
     let trail = state.federation.ownership.route_histories.entry(queue).or_default().trail(to, owner);
@@ -389,12 +386,10 @@ pub(crate) fn note_given(storage: &mut Storage, queue: StoreKey, id: EventId, to
         trail.latest.note(key, of, of.log[id].event(), is_resendable);
         trail.groups.insert(group, !trail.keys.has(key));
     }
-    if is_strict {
-        trail.settled = trail.settled - KeySet::of(key);
-    }
+    trail.settled = trail.settled - KeySet::of(key);
     let record = if trail.keys.insert(key) { trail.record(&of.name) } else { None };
     // A subscriber that has moved must not wait for its former broker (NS-7).
-    if is_strict && !of.role().is_subscription() {
+    if !of.role().is_subscription() {
         let name = Arc::clone(&of.name);
         holdings::note_given(storage, &name, to, Target::Owner(owner), Given::Group(group));
     }
@@ -448,7 +443,7 @@ pub(crate) fn keys_over(state: &State, queue: StoreKey, is_meant: impl Fn(&str) 
 pub(super) fn keys_towards_owners(state: &State, queue: StoreKey, is_meant: impl Fn(&str) -> bool) -> KeySet {
     let trails =
         state.federation.ownership.route_histories.get(&queue).into_iter().flat_map(|trails| &trails.all);
-    let trails = trails.filter(|trail| trail.owner.is_some() || !lost_relay::is_strict(state));
+    let trails = trails.filter(|trail| trail.owner.is_some());
     KeySet::union(trails.filter(|trail| is_meant(&trail.to)).map(|trail| trail.keys - trail.settled))
 }
 
@@ -697,7 +692,7 @@ pub(super) fn review(broker: &mut Broker, queue: StoreKey) -> Rerouted {
     // A single consumer gets all groups in order, so they go home together. An outage has ended that order already.
     let state = &broker.storage.state;
     let is_whole = !intact.is_empty()
-        && (0..WHOLE_QUEUE).any(|key| intact.has(key) && is_awaited(state, &state.stores[queue], key));
+        && (0..WHOLE_QUEUE).any(|key| intact.has(key) && is_awaited(&state.stores[queue], key));
     Rerouted { own: own | unfinished, due: if is_whole { due | (owned - early) } else { due } }
 }
 
@@ -705,7 +700,6 @@ pub(super) fn review(broker: &mut Broker, queue: StoreKey) -> Rerouted {
 /// with some.
 pub(super) fn forget(broker: &mut Broker, queue: StoreKey, keys: KeySet) {
     let state = &mut broker.storage.state;
-    let is_strict = lost_relay::is_strict(state);
     let federation = &mut state.federation;
     // The hubs of a leaf may be cut off from each other, so one that was the owner may not hear of a claim either.
     let hubs = federation.peers.links.values().filter(|link| federation.is_leaf() && link.conn.is_some());
@@ -718,10 +712,7 @@ pub(super) fn forget(broker: &mut Broker, queue: StoreKey, keys: KeySet) {
         !skipped.is_empty()
     });
     let awaited_keys = |trail: &TakenRoute| {
-        // An owner of release 0.3 makes no claim for a recall.
-        let claims = |it: &_| federation.routing.network.as_ref().is_some_and(|net| net.follows_recalls(*it));
-        let owner =
-            trail.owner.filter(|_| is_strict && trail.presence.0 == Presence::InCircle).filter(claims)?;
+        let owner = trail.owner.filter(|_| trail.presence.0 == Presence::InCircle)?;
         let is_relay =
             federation.routing.named_brokers.get(&trail.to) != Some(&owner) || hubs.contains(&owner);
         // A claim may have been won just before an owner was back.

@@ -9,7 +9,6 @@ use crate::federation::routing::offline_rosters::Word;
 use crate::state::State;
 use crate::storage::Storage;
 use postroad_model::id::BrokerId;
-use postroad_network::Feature;
 use std::collections::BTreeMap;
 
 /// The round-trip time in milliseconds from which a link is slow.
@@ -49,7 +48,7 @@ pub(super) fn tick(storage: &mut Storage) {
     let mut due = Vec::new();
     federation.ownership.lags.clear();
     for link in federation.peers.links.values_mut() {
-        let peer = link.peer().filter(|peer| network.has_feature(*peer, Feature::Ping));
+        let peer = link.peer().filter(|peer| network.takes_part(*peer));
         let Some((conn, peer)) = link.conn.zip(peer) else { continue };
         let messages = taken.get(&peer).copied().unwrap_or(0);
         let received = messages.wrapping_add(link.forwarded + link.controls_received);

@@ -16,7 +16,6 @@ use crate::store::role::Role;
 use postroad_engine_api::foreign::ForeignNews;
 use postroad_model::id::{BrokerId, StoreKey, digest};
 use postroad_model::message::Incoming;
-use postroad_model::refusal::{Code, Refusal};
 use postroad_model::transit::{Carried, ForeignSubscription};
 use postroad_network::{Value, Wanted, temporary_key};
 use postroad_record::{Record, StoredEvent};
@@ -24,8 +23,6 @@ use postroad_store::checkpoint::{Sink, TrackedMap};
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
-/// The level of the records of this module.
-const LEVEL: u8 = 2;
 /// Digests that are remembered of each source.
 const DIGESTS: usize = 65_536;
 /// Digests in one record of a checkpoint.
@@ -143,18 +140,6 @@ impl Federation {
     }
 }
 
-/// Refuses what needs the records of this module while a member of the cluster can't read them.
-pub(crate) fn check_level(state: &State, name: &str) -> Result<(), Refusal> {
-    if state.level >= LEVEL {
-        return Ok(());
-    }
-    Err(Refusal::new(
-        Code::NotSupported,
-        name,
-        "a member of this cluster does not support links to ActiveMQ: upgrade all members first",
-    ))
-}
-
 /// A neighbour of either make is about to be connected.
 pub(crate) fn meet(storage: &mut Storage, conn: ConnId, neighbour: &Neighbour) {
     let (federation, name) = (&storage.state.federation, &neighbour.hello.name);
@@ -265,7 +250,7 @@ pub(crate) fn digest_of_publication(message: &Incoming, carried: &Carried) -> Op
 
 /// The source of the digests of a neighbour's messages. Only a broker with a link to ActiveMQ writes digests down.
 pub(crate) fn source_of(state: &State, conn: ConnId) -> Option<String> {
-    let is_written = state.level >= LEVEL && state.federation.peers.links.values().any(Link::is_foreign);
+    let is_written = state.federation.peers.links.values().any(Link::is_foreign);
     let peers = &state.federation.peers;
     peers.of_conn(conn).and_then(Link::neighbour_name).filter(|_| is_written).map(str::to_owned)
 }

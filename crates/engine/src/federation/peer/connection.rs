@@ -66,8 +66,10 @@ pub(crate) enum Concern {
     Queue,
     /// A pattern of its `exclude` is misspelt.
     Exclude,
-    /// The neighbour does not know some of its settings.
-    OlderPeer,
+    /// A broker behind it runs an earlier release.
+    OutdatedBroker,
+    /// It carries a virtual topic, but not its queues.
+    VirtualQueues,
     /// Two brokers behind it have one name.
     Namesake,
     /// The neighbour lies about where messages come from.

@@ -21,12 +21,9 @@ fn latest(state: &State, broker: BrokerId) -> Option<(&Link, &Generation)> {
         .links
         .values()
         .filter(|link| link.met.as_ref().is_some_and(|(_, id)| *id == broker));
-    let known = links.flat_map(|link| {
-        // A cluster with members of earlier releases can't store it.
-        let greeted = link.neighbour.as_ref().map(|it| (&it.hello.id, &it.hello.generation));
-        let both =
-            link.generation.as_ref().map(|(id, generation)| (id, generation)).into_iter().chain(greeted);
-        both.filter(move |(id, it)| **id == broker && it.number > 0).map(move |(_, it)| (link, it))
+    let known = links.filter_map(|link| {
+        let (id, generation) = link.generation.as_ref()?;
+        (*id == broker).then_some((link, generation))
     });
     known.max_by_key(|(_, generation)| generation.number)
 }
@@ -73,7 +70,7 @@ pub(super) fn check(
     Err(mismatch(name, text))
 }
 
-/// Keeps a neighbour's generation on disk, if all members can read that.
+/// Keeps a neighbour's generation on disk.
 fn store(broker: &mut Broker, key: LinkKey, Hello { id, generation, .. }: &Hello) {
     let link = &broker.state().federation.peers.links[&key];
     let is_known = |(known, it): &(BrokerId, Generation)| known == id && it.number == generation.number;
@@ -82,20 +79,7 @@ fn store(broker: &mut Broker, key: LinkKey, Hello { id, generation, .. }: &Hello
     }
     let record =
         Record::GenerationMet { link: link.name.to_string(), id: *id, generation: generation.clone() };
-    broker.state().want_level(record.level());
-    if record.level() <= broker.state().level {
-        broker.storage.record(record, true);
-    }
-}
-
-/// The last member is upgraded: stores the generations that neighbours have shown before.
-pub(crate) fn store_all(broker: &mut Broker) {
-    let links = broker.state().federation.peers.links.values();
-    let greeted: Vec<_> =
-        links.filter_map(|link| Some((link.key, link.neighbour.as_ref()?.hello.clone()))).collect();
-    for (key, hello) in &greeted {
-        store(broker, *key, hello);
-    }
+    broker.storage.record(record, true);
 }
 
 /// Stores a neighbour's generation, and ends the connections to its earlier ones.

@@ -31,7 +31,7 @@ pub(crate) fn why_link_is_blocked(state: &State, link: &Link) -> Option<String> 
 
     let links = &state.federation.peers.links;
     let own_ends = links.values().filter(|other| other.conn.is_some() && other.peer() == link.peer());
-    let own_filters: Vec<Rules> = own_ends.map(|end| state.inbound_filters(end)).collect();
+    let own_filters: Vec<Rules> = own_ends.map(|end| Rules::from(&end.limits)).collect();
     let senders: Vec<_> =
         ends.iter().filter(|end| end.sends && end.limits.may_send_through(&Rules::default())).collect();
     let blocks_inbound = !senders.is_empty()

@@ -6,7 +6,6 @@ use crate::federation::peer::connection::Link;
 use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;
-use postroad_model::compatibility::Behaviour;
 use postroad_model::definition::{
     Definition, DestinationPattern, Direction, LinkSettings, MAX_PATTERNS, Noun,
 };
@@ -93,9 +92,7 @@ pub(crate) fn share_filters(storage: &mut Storage, peer: &str) {
         // A broker that only claims the peer's name must not widen what the peer gets.
         let is_verified = |other: &&Defined<'_>| other.link.leads_to(peer) && other.binds(own);
         let verified = || links.iter().filter(is_verified).map(|other| other.settings);
-        if state.compatibility.has(Behaviour::PeerInclude)
-            && verified().all(|other| !other.include.is_empty())
-        {
+        if verified().all(|other| !other.include.is_empty()) {
             included.extend(verified().flat_map(|other| other.include.iter().chain(&other.r#static)));
         }
         let mut settings = own.settings.clone();
@@ -119,7 +116,7 @@ pub(crate) fn share_filters(storage: &mut Storage, peer: &str) {
     }
 }
 
-/// The same for all peers, once the compatibility of this start is known, and when streams have changed.
+/// The same for all peers, at the start and when streams have changed.
 pub(crate) fn share_all_filters(storage: &mut Storage) {
     let filtered = storage.state.federation.peers.links.values().filter(|link| !link.limits.admits_all());
     let peers: BTreeSet<String> = filtered.map(|link| peer_of(&storage.state, link).to_owned()).collect();

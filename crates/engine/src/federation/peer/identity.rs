@@ -6,11 +6,10 @@ use crate::command::{Call, Caller, Neighbour};
 use crate::federation::flow::sender;
 use crate::federation::peer::connection::{Concern, Link, Login};
 use crate::federation::peer::operations;
-use crate::federation::peer::{activemq, filters, roster};
+use crate::federation::peer::{filters, roster};
 use crate::federation::routing::leaf;
 use crate::state::{LinkKey, State};
 use crate::storage::Storage;
-use postroad_model::compatibility::Behaviour;
 use postroad_model::definition::{Compression, Definition, Direction, Initiate, LinkSettings, Noun};
 use postroad_model::id::BrokerId;
 use postroad_model::mention::Mention;
@@ -75,15 +74,13 @@ fn following(settings: LinkSettings, hello: &Hello) -> LinkSettings {
     LinkSettings { direction: mirrored(hello.direction), heartbeat, dead, ..settings }
 }
 
-/// How this end of a link uses its connection. An auto-created link does not store compression and bandwidth, because releases
-/// before 0.7 could not read its definition then.
+/// How this end of a link uses its connection. An auto-created link takes compression and bandwidth from its peer.
 pub(super) fn line_terms(state: &State, link: &Link, neighbour: Option<&Neighbour>) -> LineTerms {
     let LinkSettings { heartbeat, dead, compression, bandwidth, .. } = *link.settings;
     if let Some(theirs) = neighbour.and_then(|it| it.hello.line).filter(|_| is_made_for_caller(state, link)) {
         return LineTerms { heartbeat, dead, ..theirs };
     }
-    let default = state.compatibility.has(Behaviour::LinkCompression).then_some(Compression::Auto);
-    LineTerms { heartbeat, dead, compression: compression.or(default), bandwidth }
+    LineTerms { heartbeat, dead, compression: compression.or(Some(Compression::Auto)), bandwidth }
 }
 
 /// How this broker names the link of a neighbour that it did not know: by the neighbour, and by the link's name there too if
@@ -100,9 +97,6 @@ pub(super) fn place_neighbour(storage: &mut Storage, neighbour: &Neighbour) -> R
     }
     check_neighbour(&storage.state, &neighbour.hello)?;
     leaf::check_neighbour(&storage.state, &neighbour.hello)?;
-    if neighbour.hello.id.is_foreign() {
-        activemq::check_level(&storage.state, &neighbour.hello.name)?;
-    }
     if !storage.state.knows_users() && neighbour.speaks_for.is_none() {
         check_not_copied(&mut storage.state, &neighbour.hello)?;
     }
@@ -138,7 +132,7 @@ pub(super) fn remember_neighbour(storage: &mut Storage, key: LinkKey, neighbour:
     let has_new_login = link.login.as_ref() != Some(&login);
     let logged_in = Record::LoggedIn { link: link.name.to_string(), user: login.user };
     for (record, is_news) in [(met, is_new), (logged_in, has_new_login)] {
-        if is_news && record.level() <= storage.state.level {
+        if is_news {
             storage.record(record, true);
         }
     }

@@ -8,7 +8,6 @@ use crate::federation::ownership::{lost_relay, new_peers, orderly_stop, recall, 
 use crate::federation::peer::connection;
 use crate::federation::peer::connection::Link;
 use crate::federation::peer::filter_conflicts;
-use crate::federation::peer::roster;
 use crate::federation::publication::order::holds;
 use crate::federation::routing::detour;
 use crate::federation::routing::detour::Detours;
@@ -16,7 +15,7 @@ use crate::scheduler::Task;
 use crate::state::State;
 use crate::store::Store;
 use postroad_model::definition::{Definition, Direction, Noun};
-use postroad_model::id::{BrokerId, EventId, FlowKey};
+use postroad_model::id::{EventId, FlowKey};
 use postroad_model::refusal::{Code, Refusal};
 use postroad_record::{Record, Removal};
 
@@ -252,7 +251,6 @@ pub(crate) fn link_view(here: &State, link: &Link) -> LinkView {
             name: neighbour.hello.name.clone(),
             id: neighbour.hello.id.to_string(),
             address: neighbour.address.clone(),
-            lacks: lacks(here, neighbour.hello.id),
         }),
         forwarded_total: link.forwarded,
         duplicates_total: here.federation.flows.known_from(link.peer()) + link.repeats,
@@ -296,25 +294,4 @@ fn flow_view(state: &State, flow: &Outflow) -> Option<FlowView> {
 pub(crate) fn unservable_queue(state: &State, name: &str) -> Option<Refusal> {
     let served = state.federation.peers.named(name)?.served_queues();
     served.iter().find_map(|queue| sender::check_transmission(state, queue).err())
-}
-
-/// The features that a neighbour lacks, if it is of release 0.2 or older.
-fn lacks(state: &State, neighbour: BrokerId) -> Vec<String> {
-    const FEATURES: [&str; 8] = [
-        "publication receipts",
-        "delivery counts and message-ids of messages moved between brokers",
-        "ownership of exclusive queues and message groups",
-        "redistribution to idle consumers",
-        "more than 16 selectors",
-        "buffering of messages for a full queue",
-        "removal of outdated retained publications",
-        "network-wide subscriptions and retained publications",
-    ];
-    let is_known =
-        state.federation.routing.network.as_ref().is_some_and(|network| network.is_complete(neighbour));
-    let is_old = is_known
-        && !neighbour.is_foreign()
-        && roster::has_rosters(state)
-        && !state.federation.peers.rosters.keepers.contains(&neighbour);
-    FEATURES.into_iter().filter(|_| is_old).map(str::to_owned).collect()
 }

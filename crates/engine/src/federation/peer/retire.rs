@@ -114,10 +114,6 @@ pub(crate) fn retire(broker: &mut Broker, reply: u64, order: Retirement) -> Resu
         _ => None,
     };
     if order.disposal.is_some() {
-        if !roster::has_rosters(broker.state()) {
-            let text = "retiring a broker requires record level 2: upgrade all members of this cluster";
-            return Err(Refusal::new(Code::IllegalState, gone.name, text));
-        }
         broker.state().check_disk(&gone.name)?;
     }
     let asked = Some((reply, order.only_here));

@@ -6,23 +6,18 @@
 use crate::broker::Broker;
 use crate::federation::Federation;
 use crate::federation::flow::sender;
-use crate::federation::ownership::lost_relay;
 use crate::federation::publication::known_channels;
 use crate::federation::publication::rebuilt_hub;
 use crate::federation::publication::{custody, remote_subscribers};
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::role::kept_queue;
-use postroad_model::compatibility::Behaviour;
 use postroad_model::id::BrokerId;
-use postroad_network::ownership::Mode;
 use postroad_network::{Capabilities, Feature, Key, MAX_BROKERS, MAX_TABLE, Network};
 use postroad_record::Record;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// The level of the records of rosters.
-const LEVEL: u8 = 2;
 /// Brokers that are remembered, retired ones too.
 const MAX_ROSTERS: usize = 4 * MAX_BROKERS;
 /// Former names that are remembered of one broker.
@@ -200,11 +195,6 @@ impl Federation {
     }
 }
 
-/// Whether rosters can be written. The members of a cluster may not all read them yet.
-pub(crate) const fn has_rosters(state: &State) -> bool {
-    state.level >= LEVEL
-}
-
 /// Notes whether a roster has this broker's name and another id.
 pub(crate) fn note_predecessor(state: &mut State) {
     let (own, rosters) = (BrokerId(state.broker_id), &mut state.federation.peers.rosters);
@@ -243,24 +233,19 @@ pub(crate) fn apply_filter_kept(state: &mut State, broker: BrokerId, filter: &st
 
 /// Publishes this broker's entry [`Key::Capabilities`], which depends on its topic objects.
 pub(crate) fn announce_capabilities(state: &mut State) {
-    if has_rosters(state) {
-        let capabilities = Capabilities::new(Mode::of(state.compatibility), |feature| match feature {
-            Feature::Outages | Feature::Ping => true,
-            Feature::Order => state.compatibility.has(Behaviour::OrderWithoutClocks),
-            Feature::Copies => lost_relay::is_strict(state),
-            Feature::StandIn => state.federation.publications.shared.stand_in.is_asking(),
-            Feature::LocalTopics => crate::topic::settings::has_local_topics(state),
-            Feature::VirtualTopics => !crate::topic::virtual_topic::rules(state).is_empty(),
-        });
-        if let Some(network) = state.federation.routing.network.as_mut() {
-            network.set(Key::Capabilities, Some(capabilities.into()), state.now.mono);
-        }
+    let capabilities = Capabilities::new(|feature| match feature {
+        Feature::StandIn => state.federation.publications.shared.stand_in.is_asking(),
+        Feature::LocalTopics => crate::topic::settings::has_local_topics(state),
+        Feature::VirtualTopics => state.settings.has_virtual_topics,
+    });
+    if let Some(network) = state.federation.routing.network.as_mut() {
+        network.set(Key::Capabilities, Some(capabilities.into()), state.now.mono);
     }
 }
 
 /// Links have changed: remembers the brokers that are there, and tells them that this one keeps publications.
 pub(crate) fn follow_brokers(storage: &mut Storage) {
-    if !has_rosters(&storage.state) || storage.state.federation.peers.links.is_empty() {
+    if storage.state.federation.peers.links.is_empty() {
         return;
     }
     let own = BrokerId(storage.state.broker_id);
@@ -289,7 +274,7 @@ pub(crate) fn follow_brokers(storage: &mut Storage) {
 
 /// A broker is there under this name.
 pub(crate) fn meet(storage: &mut Storage, id: BrokerId, name: &str, is_neighbour: bool) {
-    if !has_rosters(&storage.state) || id.is_foreign() {
+    if id.is_foreign() {
         return;
     }
     let federation = &storage.state.federation;
@@ -377,7 +362,7 @@ pub(crate) fn turn_flows(storage: &mut Storage) {
 /// Brings the rosters in line with what the network's table says of a filter; false if it must be looked at again.
 pub(crate) fn follow_rosters(here: &mut Broker, filter: &Arc<str>) -> bool {
     let storage = &mut here.storage;
-    if storage.state.federation.is_leaf() && has_rosters(&storage.state) {
+    if storage.state.federation.is_leaf() {
         rebuilt_hub::follow_own_filter(storage, filter);
     }
     let (federation, key) = (&mut storage.state.federation, Key::Topic(Arc::clone(filter)));

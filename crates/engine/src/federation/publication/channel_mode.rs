@@ -5,7 +5,7 @@
 //! A rule with `keep_topic_mode` leaves that to the channel's own interest settings.
 
 use crate::channel::switch_off::{Switch, settings_not_set};
-use crate::federation::publication::{forward, order};
+use crate::federation::publication::forward;
 use crate::federation::routing::channel_switches;
 use crate::join::Join;
 use crate::state::State;
@@ -13,7 +13,6 @@ use crate::storage::Storage;
 use crate::store::Store;
 use postroad_api::ChannelMode;
 use postroad_model::address::Kind;
-use postroad_model::compatibility::Behaviour;
 use postroad_model::id::BrokerId;
 use postroad_network::{Key, Wanted};
 use postroad_record::{Fact, MadeBy};
@@ -31,7 +30,7 @@ enum Cause<'s> {
     KeptByRule,
     ReceiveOff,
     Interest,
-    Compatibility,
+    OwnedByBroker,
     Join(&'s Join),
     Peer(BrokerId),
 }
@@ -43,15 +42,15 @@ fn cause_of<'s>(state: &'s State, channel: &Store) -> Cause<'s> {
         Cause::ReceiveOff
     } else if channel_switches::is_switched_on(state, channel) {
         Cause::Interest
-    } else if !may_be_open(state, channel) {
-        Cause::Compatibility
+    } else if !may_be_open(channel) {
+        Cause::OwnedByBroker
     } else if keeps_topic_mode(state, channel) {
         Cause::KeptByRule
     } else if let Some(join) = remote_join(state, channel) {
         Cause::Join(join)
     } else {
         let peer = state.federation.publications.routed_by_neighbours.get(&channel.name);
-        let stored = || stored_peers(state, &channel.name).next().filter(|_| order::is_enabled(state));
+        let stored = || stored_peers(state, &channel.name).next();
         peer.copied().or_else(stored).map_or(Cause::Unrouted, Cause::Peer)
     }
 }
@@ -74,9 +73,7 @@ pub(crate) fn mode_of(state: &State, channel: &Store) -> ChannelMode {
             ("interest", "the channel is shared in a zone".to_owned())
         }
         Cause::Interest => ("interest", "can_send or can_receive is on".to_owned()),
-        Cause::Compatibility => {
-            ("joins", "compatibility is below 0.5, or the broker owns the channel".to_owned())
-        }
+        Cause::OwnedByBroker => ("joins", "the broker owns the channel".to_owned()),
         Cause::Join(join) => ("joins", format!("join '{}' leads to another broker", join.name)),
         Cause::Peer(peer) => {
             let peer = state.federation.peers.rosters.name_of(peer);
@@ -189,9 +186,9 @@ pub(crate) fn has_subscribers(channel: &Store) -> bool {
 }
 
 /// Whether a store is a defined channel for which this rule applies.
-pub(crate) fn may_be_open(state: &State, store: &Store) -> bool {
+pub(crate) fn may_be_open(store: &Store) -> bool {
     let is_defined = matches!(store.made_by, MadeBy::Operator | MadeBy::Configuration);
-    is_defined && !store.is_queue() && state.compatibility.has(Behaviour::ChannelsTakePublications)
+    is_defined && !store.is_queue()
 }
 
 fn keeps_topic_mode(state: &State, channel: &Store) -> bool {
@@ -214,7 +211,7 @@ pub(crate) fn routed_entry(state: &State, name: &str) -> Option<Wanted> {
     let channel = state.store(*state.channels.get(name)?)?;
     let mut entry = Wanted::new(0, []);
     entry.can_receive = false;
-    (may_be_open(state, channel) && is_routed_here(state, channel)).then_some(entry)
+    (may_be_open(channel) && is_routed_here(state, channel)).then_some(entry)
 }
 
 /// Whether the last [`review`] has found a channel routed here. Before the first one, whether it is.
@@ -242,7 +239,7 @@ pub(crate) fn review(storage: &mut Storage, name: &Arc<str>) {
     store_routing_peers(storage, name, peers.into_iter().collect());
     let Some(&key) = storage.state.channels.get(name) else { return };
     let state = &mut storage.state;
-    if may_be_open(state, &state.stores[key]) {
+    if may_be_open(&state.stores[key]) {
         for detail in before.map(|it| it.warnings(state, name)).unwrap_or_default() {
             tracing::warn!(channel = %name, detail, "a change of the channel's mode has cut off subscribers");
         }
@@ -264,9 +261,7 @@ fn store_routing_peers(storage: &mut Storage, name: &str, mut peers: BTreeSet<Br
     let state = &mut storage.state;
     let stored: BTreeSet<BrokerId> = stored_peers(state, name).collect();
     let channel = state.channels.get(name).and_then(|key| state.store(*key));
-    if order::is_enabled(state)
-        && channel.is_some_and(|it| may_be_open(state, it) && !is_routed_here(state, it))
-    {
+    if channel.is_some_and(|it| may_be_open(it) && !is_routed_here(state, it)) {
         peers.extend(stored.iter().filter(|peer| is_offline(state, **peer)));
     } else {
         peers.clear();

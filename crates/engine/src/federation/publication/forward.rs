@@ -231,14 +231,14 @@ pub(crate) fn note_object(storage: &mut Storage, channel: StoreKey, more: bool) 
 }
 
 /// Whether the subscribers of a store may count as subscribers of a topic.
-fn may_be_topic(state: &State, store: &Store) -> bool {
+fn may_be_topic(store: &Store) -> bool {
     let is_auto_created = store.made_by == MadeBy::FirstUse && !store.is_queue() && !store.in_memory;
-    is_auto_created || channel_mode::may_be_open(state, store)
+    is_auto_created || channel_mode::may_be_open(store)
 }
 
 /// Subscribers of a channel came or went.
 pub(crate) fn note_topic_channel(storage: &mut Storage, channel: StoreKey) {
-    if let Some(store) = storage.state.store(channel).filter(|store| may_be_topic(&storage.state, store)) {
+    if let Some(store) = storage.state.store(channel).filter(|store| may_be_topic(store)) {
         let name = Arc::clone(&store.name);
         storage.state.federation.publications.local.due.insert(name);
         tell_topics_soon(storage);
@@ -268,7 +268,7 @@ pub(crate) fn on_streams_changed(storage: &mut Storage) {
 
 /// The first neighbour is there, or streams or scopes have changed: every filter is to be told.
 pub(crate) fn tell_all_topics(state: &mut State) {
-    let made = |store: &&Store| may_be_topic(state, store);
+    let made = |store: &&Store| may_be_topic(store);
     let channels = state.channels.values().filter_map(|key| state.store(*key)).filter(made);
     let channels: Vec<Arc<str>> = channels.map(|store| Arc::clone(&store.name)).collect();
     let abroad = &mut state.federation.publications.local;
@@ -313,11 +313,7 @@ pub(crate) fn closed_warning(name: &str) -> String {
 /// A client subscribes to a topic. The log tells once if a defined channel keeps publications of linked brokers from it.
 pub(crate) fn warn_if_closed(state: &mut State, key: StoreKey) {
     let store = &state.stores[key];
-    if store.is_queue()
-        || store.in_memory
-        || may_be_topic(state, store)
-        || state.federation.peers.links.is_empty()
-    {
+    if store.is_queue() || store.in_memory || may_be_topic(store) || state.federation.peers.links.is_empty() {
         return;
     }
     let is_meant = channel_switches::is_switched_on(state, store)

@@ -6,7 +6,7 @@
 use crate::broker::Broker;
 use crate::effect::Step;
 use crate::federation::publication::order::stamps;
-use crate::federation::publication::{channel_mode, custody, order};
+use crate::federation::publication::{channel_mode, custody};
 use crate::state::State;
 use crate::storage::Storage;
 use postroad_model::id::BrokerId;
@@ -35,8 +35,7 @@ pub(super) struct Progress {
 pub(super) fn is_open_here(state: &State, name: &str) -> bool {
     let key = state.channels.get(&state.federation.publications.local.inward(name));
     key.and_then(|key| state.store(*key)).is_some_and(|store| {
-        order::is_enabled(state)
-            && channel_mode::takes_publications(state, store)
+        channel_mode::takes_publications(state, store)
             && store.channel().is_some_and(|it| it.readers.objects > 0)
     })
 }
@@ -112,7 +111,7 @@ pub(super) fn closings_of(state: &State, hub: BrokerId) -> Option<u64> {
 
 /// At a hub: the count for its summary. Closings are numbered from the first call on.
 pub(super) fn count_for_leaves(storage: &mut Storage) -> Option<u64> {
-    let hub = order::is_enabled(&storage.state).then_some(BrokerId(storage.state.broker_id))?;
+    let hub = BrokerId(storage.state.broker_id);
     let count = closings_of(&storage.state, hub).unwrap_or_else(|| {
         store_count(storage, hub, 0);
         0

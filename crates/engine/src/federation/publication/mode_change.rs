@@ -9,7 +9,7 @@ use crate::broker::Broker;
 use crate::channel::switch_off::Switch;
 use crate::federation::flow::joins;
 use crate::federation::publication::order::stamps;
-use crate::federation::publication::{channel_mode, custody, forward, known_channels, order, origin};
+use crate::federation::publication::{channel_mode, custody, forward, known_channels, origin};
 use crate::federation::routing::known_links;
 use crate::message::transit::{came_from, topic_of};
 use crate::state::State;
@@ -38,7 +38,7 @@ pub(crate) fn mark_join_copy(state: &State, join: JoinKey, event: &StoredEvent, 
     if let (Some(to), Some(extra)) = (join.keeps_for, &event.extra) {
         mark_copy(state, to, extra, copy);
     } else if let Some(hub) = join.interested.as_deref().and_then(|name| hub_named(state, name))
-        && let Some(closings) = known_channels::closings_of(state, hub).filter(|_| order::is_enabled(state))
+        && let Some(closings) = known_channels::closings_of(state, hub)
     {
         let is_unwanted =
             known_channels::is_outdated(state, hub) && is_declined_by_current_hubs(state, topic);
@@ -67,7 +67,7 @@ fn is_routed(state: &State, topic: &str) -> bool {
 
 /// Marks the copy of a publication that is kept for a broker, if that one's channel is owed it.
 pub(crate) fn mark_copy(state: &State, to: BrokerId, publication: &Extra, copy: &mut Extra) {
-    let Some(topic) = copy.topic.as_ref().filter(|_| order::is_enabled(state)) else { return };
+    let Some(topic) = copy.topic.as_ref() else { return };
     let peers = &state.federation.peers;
     let is_owed = was_open_for_leaf(state, to, topic, publication).unwrap_or_else(|| {
         known_channels::is_open(state, to, topic)
@@ -178,9 +178,8 @@ fn with_extra(event: &StoredEvent, extra: Extra) -> StoredEvent {
 
 /// Whether a channel that has left the topic mode still needs a marked publication.
 pub(crate) fn is_owed(state: &State, channel: &Store, origin: Origin) -> bool {
-    order::is_enabled(state)
-        && !channel_mode::takes_publications(state, channel)
-        && channel_mode::may_be_open(state, channel)
+    !channel_mode::takes_publications(state, channel)
+        && channel_mode::may_be_open(channel)
         && !Switch::Receive.is_off(state, channel)
         && channel.channel().is_some_and(|it| it.readers.objects > 0)
         && channel.origins.judge(origin) == Verdict::New
@@ -198,7 +197,7 @@ pub(crate) fn must_join_wait(state: &mut State, key: JoinKey) -> bool {
 
 /// The part of a range that begins with the first marked publication of a join's channel, or with the id at which the search goes on.
 fn awaited(state: &State, key: JoinKey, range: Range<EventId>) -> Option<Range<EventId>> {
-    let join = state.joins.get(&key).filter(|_| order::is_enabled(state))?;
+    let join = state.joins.get(&key)?;
     let (source, to) = (state.store(join.source)?, state.destination_away(&join.settings)?);
     if to.name != *source.name || to.kind == Some(Kind::Queue) {
         return None;

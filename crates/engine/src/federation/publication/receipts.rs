@@ -26,7 +26,7 @@ use crate::store::role::REPEAT_QUEUE;
 use crate::topic::settings;
 use postroad_model::id::{BrokerId, EventId, Origin, StoreKey, StoreUid};
 use postroad_model::refusal::Code;
-use postroad_network::{Control, Feature, Key};
+use postroad_network::{Control, Key};
 use postroad_record::{Component, Removal};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -67,7 +67,7 @@ pub(crate) struct Question {
     redirected: BTreeSet<usize>,
     /// Publications wait for a link on the way.
     behind: bool,
-    /// Present while every broker on the way keeps the order of publications. Earlier releases drop it.
+    /// The resent publications among them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     resent: Option<Resent>,
 }
@@ -230,7 +230,7 @@ impl Question {
 
     /// Notes the resent publications that have ended at this broker.
     fn note_ended(&mut self, state: &State) {
-        let Some(mut resent) = self.resent.take().filter(|_| order::is_enabled(state)) else { return };
+        let Some(mut resent) = self.resent.take() else { return };
         let entry = self.path.first().copied().unwrap_or(BrokerId(state.broker_id));
         for (at, publication) in self.publications().enumerate().take(resent.count) {
             let resend = |origin| Resend::new(origin, entry, self.to, resent.joined.contains(&at));
@@ -401,8 +401,7 @@ fn pass_question(storage: &mut Storage, mut question: Question) -> Option<Receip
     }
     // `keepers` follows the table only in a later step.
     let network = state.federation.routing.network.as_ref();
-    if state.federation.peers.rosters.keepers.contains(&next)
-        || network.is_some_and(|it| it.has_feature(next, Feature::Order))
+    if state.federation.peers.rosters.keepers.contains(&next) || network.is_some_and(|it| it.takes_part(next))
     {
         question.path.push(BrokerId(state.broker_id));
         offline_rosters::say(storage, conn, &Word::Question(question));

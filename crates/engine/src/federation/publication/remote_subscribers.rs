@@ -341,8 +341,7 @@ impl Follower<'_> {
     /// The brokers that want the filter, by name.
     fn heard(&mut self) -> BTreeMap<String, Heard> {
         // Each hub must stamp all publications of a leaf, also if a cheaper route to it leads over another hub (docs/adr/0016).
-        let feeds_each_hub =
-            self.storage.state.federation.is_leaf() && order::is_enabled(&self.storage.state);
+        let feeds_each_hub = self.storage.state.federation.is_leaf();
         let (federation, key) = (&mut self.storage.state.federation, Key::Topic(Arc::clone(&self.filter)));
         let demand = federation.routing.network.iter().flat_map(|network| network.wanting(&key));
         let demand: Vec<_> = demand.map(|demand| (demand.broker, demand.wanted.durable)).collect();

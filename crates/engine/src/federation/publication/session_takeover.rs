@@ -2,7 +2,6 @@
 //! client connects later answers with its own claim. Then the first one ends the old connection, and after a clean start the session.
 
 use crate::federation::ownership;
-use crate::federation::peer::roster;
 use crate::federation::publication::subscription;
 use crate::federation::publication::subscription::watch;
 use crate::scheduler::Task;
@@ -12,13 +11,12 @@ use crate::state::State;
 use crate::storage::Storage;
 use crate::topic::settings::before_wildcards;
 use postroad_engine_api::NETWORK;
-use postroad_model::compatibility::Behaviour;
 use postroad_model::definition::SUBSCRIPTION_QUEUE;
 use postroad_model::id::{BrokerId, WallMs, digest};
 use postroad_model::login::user_name;
 use postroad_model::name::MAX_NAME_BYTES;
 use postroad_network::{Key, SessionClaim as Claim, Value};
-use postroad_record::{SessionChange, SessionKey, Will};
+use postroad_record::{SessionChange, SessionKey};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Client ids that one turn reviews.
@@ -149,7 +147,7 @@ impl SessionManager<'_> {
     pub(in crate::federation) fn stamp(&mut self, key: SessionKey, clean: bool) {
         let state = &mut self.broker.storage.state;
         let session = &state.sessions.all[&key];
-        let takes_part = subscription::is_on(state) && roster::has_rosters(state);
+        let takes_part = subscription::is_on(state);
         if (!takes_part && session.opened == 0) || session.client.len() > MAX_NAME_BYTES {
             return;
         }
@@ -204,16 +202,14 @@ impl SessionManager<'_> {
         let (is_later, clean) = (claim.opened > session.opened, claim.cleaned > session.opened);
         let is_own = (claim.has_login && user_name(&session.user) == claim.user) || !state.knows_users();
         let has_effect = clean || session.conn.is_some() || session.will.is_some();
-        let will = session.will.clone().filter(|will| will.retain);
+        let has_retained_will = session.will.as_ref().is_some_and(|will| will.retain);
         if session.opened == 0 || !(is_later && is_own && has_effect && is_shared_with(state, key, broker)) {
             return;
         }
         tracing::info!(client, broker = %state.federation.peers.rosters.name_of(broker), clean, "MQTT client connected to another broker");
-        if let Some(will) = will {
+        if has_retained_will {
             // It would replace what the client has retained since.
-            let is_dropped = self.state().compatibility.has(Behaviour::RoamingDropsWill);
-            let will = (!is_dropped).then(|| Box::new(Will { retain: false, ..*will }));
-            self.change(key, SessionChange::Will { will });
+            self.change(key, SessionChange::Will { will: None });
         }
         self.resume(key, &claim.user, clean);
     }

@@ -1,6 +1,5 @@
 //! The queues of virtual topics across brokers: the role of this broker for each, and its announcement (VT-2, VT-8).
 
-use crate::command::ConnId;
 use crate::federation::publication::subscription::follow::are_all_there;
 use crate::federation::routing::plan;
 use crate::scheduler::Task;
@@ -107,11 +106,4 @@ pub(crate) fn queues_with_demand(state: &State) -> Vec<Arc<str>> {
     let entries = state.federation.routing.network.iter().flat_map(|network| network.all_demand());
     let wanted = entries.filter(|(key, ..)| matches!(key, Key::Queue(_) | Key::VirtualQueue(_)));
     wanted.map(|(key, ..)| Arc::clone(key.name())).collect()
-}
-
-/// The connection to an ActiveMQ neighbour that has a consumer of this queue.
-pub(crate) fn activemq_link_with_demand(state: &State, queue: &Arc<str>) -> Option<ConnId> {
-    let key = Key::Queue(Arc::clone(queue));
-    let demand = state.federation.routing.network.iter().flat_map(|network| network.wanting(&key));
-    demand.filter(|it| it.broker.is_foreign()).find_map(|it| state.federation.peers.conn_to(it.broker))
 }

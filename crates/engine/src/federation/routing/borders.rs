@@ -11,10 +11,9 @@ use crate::federation::routing::{demand, known_links};
 use crate::state::State;
 use crate::topic::settings;
 use postroad_access::{On, way_of_queue};
-use postroad_model::compatibility::Behaviour;
 use postroad_model::definition::{
-    Border, Crossing, DestinationKind, DestinationPattern, LinkLimits, Right, Rule, Rules,
-    SUBSCRIPTION_QUEUE, topics_of_queue,
+    Border, Crossing, DestinationKind, DestinationPattern, Right, Rule, Rules, SUBSCRIPTION_QUEUE,
+    topics_of_queue,
 };
 use postroad_model::name::shorten;
 use postroad_model::refusal::{Code, Refusal};
@@ -38,26 +37,13 @@ impl State {
         Border {
             receive: rules(Right::Receive),
             send: rules(Right::Send),
-            filters: self.inbound_filters(link),
-        }
-    }
-
-    /// The rules by which a link's filters accept destinations from its peer.
-    pub(in crate::federation) fn inbound_filters(&self, link: &Link) -> Rules {
-        if self.compatibility.has(Behaviour::InboundInclude) {
-            Rules::from(&link.limits)
-        } else {
-            Rules::from(&LinkLimits { exclude: link.limits.exclude.clone(), ..LinkLimits::default() })
+            filters: Rules::from(&link.limits),
         }
     }
 
     /// Whether a link's filters accept a destination from its peer.
     fn accepts(&self, link: &Link, kind: DestinationKind, name: &str) -> bool {
-        if self.compatibility.has(Behaviour::InboundInclude) {
-            link.limits.admits_all() || link.limits.crossing(kind, name) != Crossing::Never
-        } else {
-            !link.limits.excludes(kind, name)
-        }
+        link.limits.admits_all() || link.limits.crossing(kind, name) != Crossing::Never
     }
 
     /// The places where an entry says something about a right of a neighbour.

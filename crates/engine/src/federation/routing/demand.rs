@@ -21,7 +21,6 @@ use crate::store::Store;
 use crate::store::stores::Peek;
 use crate::topic::virtual_topic;
 use postroad_model::id::{FlowKey, StoreKey};
-use postroad_network::ownership::is_local;
 use postroad_network::{Key, Value, Wanted};
 use postroad_record::MadeBy;
 use std::collections::{BTreeMap, BTreeSet};
@@ -186,7 +185,7 @@ pub(crate) fn tell_demand(broker: &mut Broker) {
 /// The demand of a queue's consumers; `None` without any.
 fn wanted(broker: &Broker, key: StoreKey) -> Option<Wanted> {
     if broker.storage.state.is_local_dead_letter_queue(key) {
-        // All brokers have one of that name, and those of earlier versions would send their dead letters here.
+        // All brokers have one of that name, and each keeps its own dead letters.
         return None;
     }
     let queue = broker.storage.state.store(key).and_then(Store::queue)?;
@@ -203,8 +202,7 @@ fn wanted(broker: &Broker, key: StoreKey) -> Option<Wanted> {
     let copies = || unforwarded::copies_into(&broker.storage.state, key);
     let mut wanted = (count > 0).then(|| Wanted::of_queue(count, selectors).with_copies(copies()))?;
     wanted.idle = queue.routes.told_idle;
-    let state = &broker.storage.state;
-    wanted.durable = queue.is_exclusive() && !is_local(state.compatibility, &state.stores[key].name);
+    wanted.durable = queue.is_exclusive();
     Some(wanted)
 }
 
@@ -238,6 +236,7 @@ pub(crate) fn follow_demand(here: &mut Broker, is_tick: bool) -> bool {
     let has_moved = std::mem::replace(&mut federation.routing.topology, topology) != topology;
     if has_moved || changed.contains(&Key::Capabilities) {
         federation.routing.demand.plan_all();
+        gossip::warn_of_outdated_brokers(federation);
         agreement::review_all_soon(&mut here.storage.state);
         follow::review_all_soon(&mut here.storage.state);
         virtual_topic::review::note_all(&mut here.storage);

@@ -3,6 +3,7 @@
 use crate::broker::Broker;
 use crate::command::ConnId;
 use crate::effect::{Effect, Step};
+use crate::federation::Federation;
 use crate::federation::ownership::new_peers;
 use crate::federation::peer::connection::{Concern, Link};
 use crate::federation::peer::{Peers, activemq, connection};
@@ -205,6 +206,28 @@ pub(super) fn learn_ways(storage: &mut Storage) {
     }
     if storage.state.federation.is_leaf() {
         leaf::follow_links(storage);
+    }
+}
+
+/// Warns at each link of the brokers behind it that behave as a release before 0.7.
+pub(super) fn warn_of_outdated_brokers(federation: &mut Federation) {
+    let Some(network) = federation.routing.network.as_mut() else { return };
+    let mut outdated = BTreeMap::<BrokerId, BTreeSet<Arc<str>>>::new();
+    for broker in network.outdated_brokers().collect::<Vec<_>>() {
+        if let Some((next, name)) = network.next_hop(broker, &[], None, 0).zip(network.name(broker)) {
+            outdated.entry(next).or_default().insert(Arc::clone(name));
+        }
+    }
+    for link in federation.peers.links.values_mut() {
+        let names = link.peer().filter(|_| link.conn.is_some()).and_then(|peer| outdated.get(&peer));
+        let warning = names.map(|names| {
+            let names = names.iter().map(|name| &**name).collect::<Vec<_>>().join("', '");
+            format!(
+                "broker '{names}' behind this link runs a compatibility below 0.7, so exclusive queues, message groups and network \
+                 subscriptions wait on this broker: upgrade it"
+            )
+        });
+        link.note(Concern::OutdatedBroker, warning);
     }
 }
 

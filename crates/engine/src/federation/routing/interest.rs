@@ -7,10 +7,11 @@
 use crate::broker::Broker;
 use crate::channel::reader::{Reader, Who};
 use crate::channel::switch_off::Switch;
+use crate::client::consume::parse_selector;
 use crate::federation::Federation;
 use crate::federation::flow::joins;
 use crate::federation::peer::connection::Link;
-use crate::federation::publication::{channel_mode, forward, mode_change, order};
+use crate::federation::publication::{channel_mode, forward, mode_change};
 use crate::federation::routing::channel_switches;
 use crate::join;
 use crate::join::lifecycle::Lifecycle;
@@ -20,6 +21,7 @@ use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
 use crate::store::role::INTEREST_JOIN;
+use crate::upgrade;
 use postroad_model::address::Address;
 use postroad_model::id::{BrokerId, JoinKey, StoreKey};
 use postroad_model::settings::{InterestFilter, JoinSettings, Replay, Zone};
@@ -126,12 +128,11 @@ impl Plan<'_> {
         let joins: BTreeMap<&Arc<str>, &Join> =
             joins.filter_map(|join| Some((join.interested.as_ref()?, join))).collect();
         let lacking = self.wanted.iter().filter(|(to, _)| self.sends(to) && !joins.contains_key(to));
-        let begun = lacking.map(|(to, wanted)| {
-            Deed::Begin(Arc::clone(to), standing_of(wanted), filter_of(self.state, wanted))
-        });
+        let begun =
+            lacking.map(|(to, wanted)| Deed::Begin(Arc::clone(to), standing_of(wanted), filter_of(wanted)));
         let kept = joins.iter().map(|(to, join)| match self.standing(to, join) {
             Ok(standing) => {
-                let filter = self.wanted.get(*to).map(|wanted| filter_of(self.state, wanted));
+                let filter = self.wanted.get(*to).map(|wanted| filter_of(wanted));
                 Deed::Keep(join.key, standing, filter.or_else(|| join.is_leftover().then_some(None)))
             }
             Err(_) if self.owes_backlog(to, join) => Deed::Drain(join.key),
@@ -153,7 +154,7 @@ impl Plan<'_> {
             state.federation.routing.interest.standing(join.key).0,
             Standing::Wanted { durable: true } | Standing::Away(None) | Standing::Back(_, None)
         );
-        (join.is_leftover() || (is_durable && order::is_enabled(state) && !self.sends(to)))
+        (join.is_leftover() || (is_durable && !self.sends(to)))
             && is_told_of(self.channel)
             && !Switch::Send.is_off(state, self.channel)
             && state.may_hear(to, &self.channel.name)
@@ -210,9 +211,9 @@ const fn standing_of(wanted: &Wanted) -> Standing {
 
 /// A filter for what matches one of the selectors at the neighbour (INT-13). If it can't be stored, all events cross, and the
 /// neighbour applies its selectors itself.
-fn filter_of(state: &State, wanted: &Wanted) -> Option<String> {
+fn filter_of(wanted: &Wanted) -> Option<String> {
     let each: Vec<String> = wanted.selectors().iter().map(|selector| format!("({selector})")).collect();
-    let all = state.storable_selector(Some(&each.join(" OR "))).ok()??;
+    let all = parse_selector(Some(&each.join(" OR "))).ok()??;
     Some(all.source().to_owned())
 }
 
@@ -291,6 +292,16 @@ pub(crate) fn draining_to(state: &State) -> impl Iterator<Item = &str> {
 fn end_interest(broker: &mut Broker, key: JoinKey, reason: &str) {
     let Some(join) = broker.storage.state.joins.get(&key) else { return };
     let (channel, to) = (join.settings.source.clone(), join.interested.clone().unwrap_or_default());
+    let state = &broker.storage.state;
+    let is_barred = Switch::Send.is_off(state, &state.stores[join.source])
+        || forward::is_withheld_from(state, &to, &state.federation.publications.local.outward(&channel));
+    let retry_at = state.now.mono.saturating_add(RETRY_MS);
+    if is_barred && !upgrade::dead_letter_join_backlog(broker, key) {
+        return wake_interest(&mut broker.storage, &channel, retry_at);
+    }
+    if !broker.storage.state.joins.contains_key(&key) {
+        return;
+    }
     let not_sent = broker.delete_join_now(key);
     if not_sent == 0 {
         tracing::info!(%channel, %to, reason, "stopped forwarding a channel to a peer");
@@ -308,7 +319,7 @@ pub(crate) fn on_subscribers_changed(storage: &mut Storage, channel: StoreKey) {
 }
 
 fn concerns_neighbours(state: &State, channel: &Store) -> bool {
-    channel_switches::is_switched_on(state, channel) || channel_mode::may_be_open(state, channel)
+    channel_switches::is_switched_on(state, channel) || channel_mode::may_be_open(channel)
 }
 
 /// A channel was made or altered, or is about to be deleted.

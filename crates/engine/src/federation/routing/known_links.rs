@@ -4,7 +4,6 @@
 //! A link is stored as it was when it was last up, until its broker no longer defines it, or is retired.
 
 use crate::federation::peer::roster::Roster;
-use crate::federation::publication::order;
 use crate::state::State;
 use crate::storage::Storage;
 use postroad_model::id::BrokerId;
@@ -29,14 +28,12 @@ pub(crate) fn version(state: &State) -> u64 {
 
 /// A leaf keeps no publications for other brokers, so it needs no stored links.
 fn is_enabled(state: &State) -> bool {
-    order::is_enabled(state) && !state.federation.is_leaf()
+    !state.federation.is_leaf()
 }
 
 /// Tells the network which links are defined here.
 pub(super) fn announce(state: &mut State) {
-    let is_announced = order::is_enabled(state);
-    let links = state.federation.peers.links.values().filter(|_| is_announced);
-    let names = links.map(|link| link.name.clone()).collect();
+    let names = state.federation.peers.links.values().map(|link| link.name.clone()).collect();
     if let Some(network) = state.federation.routing.network.as_mut() {
         network.set_defined_links(&names, state.now.mono);
     }

@@ -144,7 +144,7 @@ pub(crate) fn check_neighbour(state: &State, hello: &Hello) -> Result<(), Refusa
         _ if !state.federation.is_leaf() => return check_gateway(state, hello),
         LinkRole::Router => return Ok(()),
         LinkRole::Leaf => "also a leaf",
-        LinkRole::Unannounced => "ActiveMQ or a release before 0.4",
+        LinkRole::Unannounced => "ActiveMQ",
     };
     let (own, name) = (&state.settings.name, shorten(&hello.name));
     let text = format!(
@@ -333,12 +333,12 @@ pub(crate) fn note_attach(storage: &mut Storage, queue: StoreKey, consumer: Cons
 
 /// Ranks the consumers that attached during the wait behind those of other brokers, whatever the clocks say.
 fn rank_newcomers(broker: &mut Broker, queue: StoreKey) {
-    let State { federation, stores, compatibility, .. } = &mut broker.storage.state;
+    let State { federation, stores, .. } = &mut broker.storage.state;
     let name = &stores[queue].name;
     let watched = federation.routing.leaf.as_mut().and_then(|leaf| leaf.watched.get_mut(name));
     let newcomers = watched.map(|watched| std::mem::take(&mut watched.newcomers)).unwrap_or_default();
     let Some(network) = federation.routing.network.as_mut().filter(|_| !newcomers.is_empty()) else { return };
-    let latest = network.peers(name, *compatibility).latest_attach();
+    let latest = network.peers(name).latest_attach();
     for key in newcomers {
         if let Some(consumer) = broker.clients.consumers.get_mut(key).filter(|it| it.store == queue) {
             consumer.since = consumer.since.max(latest.saturating_add(1));

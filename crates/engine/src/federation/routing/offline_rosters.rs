@@ -24,7 +24,7 @@ use crate::storage::Storage;
 use postroad_model::definition::Operators;
 use postroad_model::id::BrokerId;
 use postroad_model::name::check_broker_name;
-use postroad_network::{Control, Feature};
+use postroad_network::Control;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -146,14 +146,7 @@ pub(crate) fn tell_rosters(storage: &mut Storage, new: Option<BrokerId>, withhel
         }
         let mut brokers =
             link.neighbour_name().and_then(|name| by_name.get(name)).cloned().unwrap_or_default();
-        // A leaf of release 0.4 would dead-letter the publications that wait for a retired hub.
-        if link
-            .peer()
-            .zip(federation.routing.network.as_ref())
-            .is_some_and(|(peer, it)| it.has_feature(peer, Feature::Outages))
-        {
-            brokers.extend(&retired);
-        }
+        brokers.extend(&retired);
         brokers
     };
     let to_tell = federation.peers.links.values().filter(|link| new.is_none() || link.peer() == new);
@@ -258,10 +251,7 @@ fn hear_roster(broker: &mut Broker, conn: ConnId, piece: Piece) {
     let Piece { id, name, term, filters, own, channels, name_lives, former, successor } = piece;
     let state = &mut broker.storage.state;
     let is_others = id != BrokerId(state.broker_id) && check_broker_name(&name).is_ok();
-    if !is_others
-        || !roster::has_rosters(state)
-        || (name != state.settings.name && state.federation.is_there(id))
-    {
+    if !is_others || (name != state.settings.name && state.federation.is_there(id)) {
         return;
     }
     // A neighbour's word may be outdated, so it changes no name that is in use.

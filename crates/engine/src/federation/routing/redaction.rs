@@ -2,7 +2,6 @@
 //!
 //! A neighbour is told an entry if any route of links may carry its topics there. In a mesh, a redacted entry can reach a broker
 //! that may have the whole one, and arrive first. The network table then completes it from the later copy.
-//! Releases before 0.4 can't do that, so while one of them needs an entry, a neighbour with a second route into its part is told too.
 
 use crate::state::State;
 use postroad_model::definition::{Border, Rules, SUBSCRIPTION_QUEUE};
@@ -79,12 +78,7 @@ pub(crate) fn redact(state: &mut State, peer: BrokerId, say: &mut Say) {
         return;
     }
     let routes = Routes::new(network, BrokerId(state.broker_id));
-    let earlier: Vec<BrokerId> = network.earlier_releases().collect();
-    let other_entrances = if earlier.is_empty() { BTreeSet::new() } else { routes.upstream(peer, |_| true) };
-    let crosses = |filter: &str| {
-        let reaches = |broker: &BrokerId| routes.lead_to(*broker, |border| passes_all_of(border, filter));
-        reaches(&peer) || (other_entrances.iter().any(reaches) && earlier.iter().any(reaches))
-    };
+    let crosses = |filter: &str| routes.lead_to(peer, |border| passes_all_of(border, filter));
     if crosses("#") {
         return;
     }

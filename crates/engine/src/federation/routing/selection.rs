@@ -400,10 +400,9 @@ fn priority_of(
 pub(crate) fn window_of_route(state: &State, route: &crate::client::consumer::Consumer) -> u64 {
     let link = state.federation.peers.of_conn(route.conn);
     let window = if link.is_some_and(|link| link.is_draining) { 0 } else { route.window(u32::MAX) };
-    // A peer before 0.7 echoes nothing, so only the count bounds what is in flight to it.
-    let has_window = |link: &Link| {
-        pacing::is_elastic(state, link) && link.line.is_some_and(|it| it.round_trip_ms.is_some())
-    };
+    // Until the first echo, only the count bounds what is in flight.
+    let has_window =
+        |link: &Link| pacing::is_elastic(link) && link.line.is_some_and(|it| it.round_trip_ms.is_some());
     let link = link.filter(|link| link.settings.credit_mode == CreditMode::Store && !has_window(link));
     let (Some(link), Some(flow)) =
         (link, route.flow.and_then(|flow| state.federation.flows.outflows.get(&flow)))

@@ -9,7 +9,6 @@ use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::role::Role;
-use postroad_model::compatibility::Behaviour;
 use postroad_model::definition::Right;
 use postroad_model::name::queue_pattern_matches;
 use postroad_network::{Key, Value, Wanted};
@@ -35,10 +34,8 @@ pub(crate) struct Wildcards {
 
 /// A consumer with a wildcard has attached or left, or permissions have changed.
 pub(crate) fn on_wildcards_changed(storage: &mut Storage) {
-    if storage.state.compatibility.has(Behaviour::NetworkWildcards) {
-        storage.state.federation.routing.wildcards.are_own_due = true;
-        storage.work.schedule(Task::Talk);
-    }
+    storage.state.federation.routing.wildcards.are_own_due = true;
+    storage.work.schedule(Task::Talk);
 }
 
 /// The permissions of neighbours have changed, and with them which queues can reach their wildcards.

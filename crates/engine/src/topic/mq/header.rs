@@ -10,7 +10,6 @@ use postroad_amqp_codec::value::Timestamp;
 use postroad_amqp_codec::{DecodeError, Encode, Value};
 use postroad_model::address::{Address, Kind};
 use postroad_model::annotations::{PUBLISHER_HEADER, REPLY_KIND};
-use postroad_model::compatibility::{Behaviour, Compatibility};
 use postroad_model::ineffective::Advice;
 use postroad_model::message::Message;
 use postroad_model::message_id::id_of;
@@ -22,19 +21,13 @@ use std::collections::BTreeMap;
 const ORDERS: [&str; 6] = ["JMS_IBM_", "AMQ_", "_AMQ_", "ActiveMQ.", "postroad_", "retain_publication"];
 
 /// The publication that a command message makes: its data, with the content of its header beside it.
-pub(super) fn publication_of(
-    asked: &Asked<'_>,
-    compatibility: Compatibility,
-    warned: &mut Warned,
-) -> Result<Message, DecodeError> {
+pub(super) fn publication_of(asked: &Asked<'_>, warned: &mut Warned) -> Result<Message, DecodeError> {
     let data = asked.data.get(asked.command.data..).unwrap_or_default().to_vec();
     let (message, content) = (asked.message.with_data(data)?, Content::of(asked.command.clone()));
     let own = message.owned_properties().unwrap_or_default();
     let mut mapped = Mapped { fields: own.clone(), ..Mapped::default() };
     for element in content.elements() {
         match element {
-            Ok(Element { folder: "jms" | "mcd", .. })
-                if !compatibility.has(Behaviour::QueuedPubSubOptions) => {}
             Ok(element) => {
                 if let Err((part, advice)) = mapped.take(&element, asked.event) {
                     warned.say(asked, part, advice, format_args!("{}.{}", element.folder, element.name));

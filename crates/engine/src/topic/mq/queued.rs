@@ -12,7 +12,6 @@ use crate::topic::settings::before_wildcards;
 use crate::topic::{deliver, publish, retained, settings};
 use postroad_amqp_codec::message::MessageId;
 use postroad_model::address::{Address, Kind};
-use postroad_model::compatibility::Behaviour;
 use postroad_model::definition::{CONTROL_QUEUE, DEFAULT_STREAM, Form, Right};
 use postroad_model::id::{ObjectKey, StoreKey};
 use postroad_model::message::Message;
@@ -30,10 +29,6 @@ const QUEUED: &str = "$queued/";
 pub(super) const MAX_CORRELATION: usize = 256;
 /// Bytes of the address of a subscription's queue.
 const MAX_ADDRESS: usize = 1_024;
-/// A member below this level would lose `InformIfRet`, `Pers` and `NonPers` of a subscription.
-const OPTIONS_LEVEL: u8 = 2;
-/// A binary below this level would ignore `PubOnReqOnly` and character wildcards, and deliver too much.
-const NARROWING_LEVEL: u8 = 4;
 
 /// A command, and the message that it came in.
 pub(crate) struct Asked<'a> {
@@ -100,8 +95,7 @@ pub(super) fn carry_out(broker: &mut Broker, asked: &Asked<'_>) -> Outcome {
 }
 
 fn publish_queued(broker: &mut Broker, asked: &Asked<'_>, stream: &str, options: Options) -> Outcome {
-    let Ok(message) = header::publication_of(asked, broker.storage.state.compatibility, &mut broker.warned)
-    else {
+    let Ok(message) = header::publication_of(asked, &mut broker.warned) else {
         let text = "failed to read the message".to_owned();
         return Outcome::failed(Failure { reason: 2334, field: Default::default(), text });
     };
@@ -157,7 +151,7 @@ fn each_subscription(
 
 fn register(
     broker: &mut Broker,
-    Registered { name, mut settings }: Registered,
+    Registered { name, settings }: Registered,
     options: Options,
     searched: &mut usize,
 ) -> Result<(), Refusal> {
@@ -170,26 +164,6 @@ fn register(
     let log = broker.storage.topic_log();
     if broker.storage.state.find_object(log, &Owner::Native, &name).is_none() {
         broker.storage.state.check_first_use()?;
-    }
-    // The level may follow in the next step, because these settings need no new record.
-    if (settings.on_request || settings.pattern.is_some())
-        && !(broker.storage.state.require_level(NARROWING_LEVEL)
-            || broker.storage.state.can_reach_level(NARROWING_LEVEL))
-    {
-        let text = "PubOnReqOnly and the wildcards * and ? require record level 4: upgrade all members of the cluster first";
-        return Err(Refusal::new(Code::NotSupported, settings.filter, text));
-    }
-    if !broker.storage.state.compatibility.has(Behaviour::QueuedPubSubOptions) {
-        settings.persistence = None;
-    }
-    if broker.storage.state.level < OPTIONS_LEVEL
-        && (settings.marks_retained || settings.persistence.is_some())
-    {
-        tracing::warn!(
-            subscription = name,
-            "InformIfRet, Pers and NonPers are not enabled yet: upgrade all members of the cluster, and register the subscription again"
-        );
-        (settings.marks_retained, settings.persistence) = (false, None);
     }
     let persistent = !Role::of(&settings.to).is_temporary();
     let topics = Some(Box::new(settings));

@@ -1,23 +1,16 @@
-//! Subscriptions into a queue that a consumer asks for: by `TOPIC::QUEUE` (DIA-5), or by the queue's name at a broker that has no rules
-//! for virtual topics (OW-14). They run with the permissions of the consumer's user.
+//! Subscriptions into a queue that a consumer asks for by `TOPIC::QUEUE` (DIA-5). They run with the permissions of the consumer's user.
 
-use super::{PREFIX, address_of, review, rule_for, rules, settings_of};
+use super::{PREFIX, address_of, review, rule_for, settings_of};
 use crate::access::Subject;
 use crate::broker::Broker;
 use crate::command::ConnId;
-use crate::federation;
-use crate::state::State;
 use crate::topic::settings;
 use crate::topic::subscribe::reader_of;
-use postroad_model::address::{Address, Kind};
 use postroad_model::definition::Right;
 use postroad_model::dialect::is_queue_of_topic;
 use postroad_model::id::StoreKey;
 use postroad_model::name::check_object_name;
 use postroad_model::refusal::Refusal;
-use postroad_model::settings::{VirtualRole, VirtualTopic};
-use postroad_resolver::Intent;
-use std::sync::Arc;
 
 /// Sees to it that a queue gets the publications of a topic, unless a rule decides, or an operator's join or subscription fills it.
 ///
@@ -25,59 +18,19 @@ use std::sync::Arc;
 /// `NOT_AUTHORIZED` if the user may not subscribe to the topic or fill the queue, and the refusals of a new subscription.
 pub(crate) fn fill(broker: &mut Broker, conn: ConnId, queue: StoreKey, topic: &str) -> Result<(), Refusal> {
     let state = &broker.storage.state;
-    let queue = state.stores[queue].name.to_string();
-    let rules_decide = !state.settings.has_virtual_topics || !rules(state).is_empty();
-    if rule_for(state, &queue).is_some() || (rules_decide && is_queue_of_topic(&queue, topic)) {
+    let queue = &state.stores[queue].name.to_string();
+    if rule_for(state, queue).is_some() || is_queue_of_topic(queue, topic) {
         return Ok(());
     }
-    fill_as(broker, conn, &queue, topic, None)?;
-    if is_queue_of_topic(&queue, topic) {
-        warn_if_linked(&mut broker.storage.state, &queue);
-    }
-    Ok(())
-}
-
-/// Without rules each linked broker makes its own copies, as in release 0.3. One warning for each start is enough.
-fn warn_if_linked(state: &mut State, queue: &str) {
-    if state.federation.has_links() && !std::mem::replace(&mut state.topics.virtual_queues.is_warned, true) {
-        tracing::warn!(
-            queue,
-            "this broker has no rules for virtual topics, so a queue consumed on several linked brokers receives duplicates: on every \
-             broker, add a [[virtual_topic]] rule or set compatibility = \"0.4\""
-        );
-    }
-}
-
-/// Fills a queue that has a consumer at an ActiveMQ neighbour with the publications that enter here.
-pub(super) fn fill_for_activemq(broker: &mut Broker, queue: &Arc<str>) -> Result<(), Refusal> {
-    let conn = federation::activemq_link_with_demand(broker.state(), queue);
-    let (Some(conn), Some(topic)) = (conn, VirtualTopic::default().topics_of(queue)) else {
-        return Ok(());
-    };
-    let address = Address { kind: Some(Kind::Queue), name: queue.to_string(), ..Address::default() };
-    broker.check_address(conn, &address, Right::Receive)?;
-    broker.place_for(conn, &address, Intent::Get)?;
-    fill_as(broker, conn, queue, &topic, Some(VirtualRole::Own))
-}
-
-fn fill_as(
-    broker: &mut Broker,
-    conn: ConnId,
-    queue: &str,
-    topic: &str,
-    role: Option<VirtualRole>,
-) -> Result<(), Refusal> {
-    let (state, user) = (&broker.storage.state, broker.user_of(conn));
+    let user = broker.user_of(conn);
     // The subscription runs as its first consumer's user. A later one takes it over if that user has lost the right.
-    // So does a consumer here from an ActiveMQ neighbour, because it also needs the publications of other brokers.
     let takes_over = settings_of(state, queue).is_some_and(|made| {
         let may_receive = state.check_right(&made.user, Right::Receive, &Subject::Topic(made.filter.clone()));
-        may_receive.and_then(|()| state.check_filling(made)).is_err()
-            || (role.is_none() && made.virtual_role.is_some())
+        may_receive.and_then(|()| state.check_filling(made)).is_err() || made.virtual_role.is_some()
     });
     let to = address_of(queue);
     let mut subscriptions = state.objects.values().filter_map(|object| object.settings.topics.as_ref());
-    let is_filled = state.joins.values().any(|join| join.settings.destination == queue)
+    let is_filled = state.joins.values().any(|join| join.settings.destination == *queue)
         || subscriptions.any(|topics| topics.to == to);
     if is_filled && !takes_over {
         return Ok(());
@@ -86,7 +39,7 @@ fn fill_as(
     check_object_name(&name)?;
     state.check_right(user, Right::Receive, &Subject::Topic(topic.to_owned()))?;
     let mut topics = *reader_of(topic, user);
-    (topics.to, topics.virtual_role) = (to, role);
+    topics.to = to;
     state.check_filling(&topics)?;
     settings::topics_to_subscribe(state, topic)?;
     state.check_disk(&name)?;

@@ -14,7 +14,6 @@ pub(crate) mod review;
 use crate::access::Subject;
 use crate::state::State;
 use crate::store::role::Role;
-use postroad_model::compatibility::Behaviour;
 use postroad_model::definition::Right;
 use postroad_model::id::ObjectKey;
 use postroad_model::settings::{TopicReader, VirtualTopic};
@@ -24,8 +23,6 @@ use std::sync::{Arc, LazyLock};
 
 /// The prefix of a subscription's name, before that of its queue.
 const PREFIX: &str = "virtual:";
-/// The level from which all members of a cluster know `TopicReader::virtual_role`.
-const LEVEL: u8 = 3;
 
 /// The queues that are to be reviewed.
 #[derive(Debug, Default)]
@@ -34,17 +31,15 @@ pub(crate) struct Pending {
     due: BTreeSet<Arc<str>>,
     /// With the next tick.
     pub(crate) undecided: BTreeSet<Arc<str>>,
-    /// The log has the warning that this broker is linked and has no rules.
-    is_warned: bool,
 }
 
-/// The rules in force. Without any, only consumers ask for subscriptions.
+/// The rules in force; none if virtual topics are switched off.
 pub(crate) fn rules(state: &State) -> &[VirtualTopic] {
     static DEFAULT: LazyLock<[VirtualTopic; 1]> = LazyLock::new(Default::default);
     let settings = &state.settings;
-    if !settings.has_virtual_topics || state.level < LEVEL {
+    if !settings.has_virtual_topics {
         &[]
-    } else if settings.virtual_topics.is_empty() && state.compatibility.has(Behaviour::VirtualTopicRule) {
+    } else if settings.virtual_topics.is_empty() {
         &*DEFAULT
     } else {
         &state.runtime.patterns.virtual_topics

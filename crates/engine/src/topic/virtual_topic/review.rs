@@ -1,6 +1,6 @@
 //! Keeps the queues of virtual topics, their subscriptions and their announcements in line with the rules (VT-1, VT-2, VT-6, VT-8).
 
-use super::{LEVEL, PREFIX, address_of, by_consumer, rule_for, rules, settings_of, subscription_of};
+use super::{PREFIX, address_of, by_consumer, rule_for, rules, settings_of, subscription_of};
 use crate::broker::Broker;
 use crate::client::{place, watch};
 use crate::federation;
@@ -46,7 +46,7 @@ pub(crate) fn note_store(storage: &mut Storage, key: StoreKey) {
     name.iter().for_each(|name| note_name(storage, name));
 }
 
-/// The broker has started, its level has risen, or brokers have come or gone.
+/// The broker has started, or brokers have come or gone.
 pub(crate) fn note_all(storage: &mut Storage) {
     let state = &storage.state;
     let first = state.fanout.log.map(|log| SubscriptionId::new(log, &Owner::Native, PREFIX));
@@ -88,7 +88,8 @@ pub(crate) fn review_due(broker: &mut Broker) {
 
 fn review(broker: &mut Broker, name: &Arc<str>) -> Result<(), Refusal> {
     let Some(filter) = rule_for(broker.state(), name).map(|(_, filter)| filter) else {
-        return review_without_rule(broker, name);
+        review_without_rule(broker, name);
+        return Ok(());
     };
     let Some(role) = federation::review_virtual_queue(&mut broker.storage, name) else { return Ok(()) };
     settings::topics_to_subscribe(&broker.storage.state, &filter)?;
@@ -112,26 +113,17 @@ fn review(broker: &mut Broker, name: &Arc<str>) -> Result<(), Refusal> {
     Ok(())
 }
 
-/// Ends a subscription whose rule is gone, and serves consumers at ActiveMQ neighbours as release 0.3 does.
-fn review_without_rule(broker: &mut Broker, name: &Arc<str>) -> Result<(), Refusal> {
+/// Ends a subscription whose rule is gone, or that an operator's join has replaced.
+fn review_without_rule(broker: &mut Broker, name: &Arc<str>) {
     let state = &broker.storage.state;
-    let is_default_name = virtual_topic(name).is_some();
-    let is_allowed = state.settings.has_virtual_topics;
-    let is_by_consumer = is_default_name && is_allowed && rules(state).is_empty();
-    let is_over = settings_of(state, name).is_some_and(|held| match held.virtual_role {
-        Some(VirtualRole::Own) => !is_by_consumer,
-        Some(_) => true,
-        None => is_default_name && !is_allowed,
-    });
-    if let Some(object) = subscription_of(state, name).filter(|_| is_over) {
+    let Some(object) = subscription_of(state, name) else { return };
+    let is_switched_off = virtual_topic(name).is_some() && !state.settings.has_virtual_topics;
+    if settings_of(state, name).is_some_and(|held| held.virtual_role.is_some() || is_switched_off) {
         tracing::warn!(queue = %name, "a queue no longer receives publications: no virtual topic rule matches it");
         deliver::end_filling(broker, object);
-    } else if let Some(object) =
-        subscription_of(state, name).filter(|_| by_consumer::is_replaced(broker, name))
-    {
+    } else if by_consumer::is_replaced(broker, name) {
         deliver::end_filling(broker, object);
     }
-    if is_by_consumer { by_consumer::fill_for_activemq(broker, name) } else { Ok(()) }
 }
 
 /// The queue of this name. It is auto-created if that is allowed, and else made as for messages in transit.
@@ -162,8 +154,7 @@ pub(super) fn is_filled_by_operator(state: &State, queue: StoreKey, topic: &str)
 }
 
 /// Makes or changes the subscription of a queue. It goes on where the one before stands.
-pub(super) fn subscribe(broker: &mut Broker, queue: &str, mut topics: TopicReader) {
-    topics.virtual_role = topics.virtual_role.filter(|_| broker.storage.state.level >= LEVEL);
+pub(super) fn subscribe(broker: &mut Broker, queue: &str, topics: TopicReader) {
     if settings_of(&broker.storage.state, queue) != Some(&topics) {
         let settings =
             NamedObjectSettings { topics: Some(Box::new(topics)), ..NamedObjectSettings::default() };

@@ -1,11 +1,10 @@
 //! Brokers in a line, each with a real table and real agreements, and a model of one queue in place of an engine.
 
 use crate::ownership::{
-    Action, Agreements, Assignment, Event, KeySet, LocalQueue, Mode, Rank, Review, WHOLE_QUEUE, Wishes,
+    Action, Agreements, Assignment, Event, KeySet, LocalQueue, Rank, Review, WHOLE_QUEUE, Wishes,
 };
 use crate::tests::{id, link};
-use crate::{Capabilities, Control, Feature, Key, Name, Network};
-use postroad_model::compatibility::Compatibility;
+use crate::{Capabilities, Control, Key, Name, Network};
 use postroad_model::definition::LinkSettings;
 
 pub(super) const QUEUE: &str = "jobs";
@@ -37,15 +36,16 @@ pub(super) struct Cluster {
 
 impl Cluster {
     pub(super) fn line(count: usize) -> Self {
-        Self::with_older_peer(count, None)
+        Self::with_outdated(count, None)
     }
 
-    /// A line in which one broker may lack [`Feature::Order`].
-    pub(super) fn with_older_peer(count: usize, older: Option<usize>) -> Self {
+    /// A line in which one broker may behave as a release before 0.7.
+    pub(super) fn with_outdated(count: usize, outdated: Option<usize>) -> Self {
         let broker = |number| {
             let mut table = Network::new(id(number), &format!("b{number}"), 1);
-            let has = |feature| feature == Feature::Order && older != Some(number);
-            table.set(Key::Capabilities, Some(Capabilities::new(Mode::Network, has).into()), 0);
+            let mut capabilities = Capabilities::new(|_| false);
+            capabilities.is_outdated = outdated == Some(number);
+            table.set(Key::Capabilities, Some(capabilities.into()), 0);
             Broker {
                 table,
                 agreements: Agreements::default(),
@@ -143,7 +143,7 @@ impl Cluster {
         }
         broker.agreements.resume_waiting();
         let Some(queue) = broker.agreements.next_due() else { return false };
-        let peers = broker.table.peers(&queue, Compatibility::NEWEST);
+        let peers = broker.table.peers(&queue);
         let local = broker.queue.clone().with_partners(partners).with_rerouted(broker.rerouted);
         let review = Review::new(local, std::mem::take(&mut broker.wishes), peers, 1);
         broker.agreements.handle(&queue, Event::Review(Box::new(review)), self.now);

@@ -156,18 +156,14 @@ fn a_rival_claim_does_not_send_home_the_messages_for_a_possible_owner() {
 }
 
 #[test]
-fn beside_an_older_peer_a_broker_that_hangs_delays_a_handover_by_ten_seconds() {
-    let mut cluster = Cluster::with_older_peer(3, Some(2));
-    cluster.attach(2, 0);
-    cluster.settle();
-    cluster.brokers[1].hangs = true;
-    cluster.attach(0, 1);
-    cluster.settle();
-    cluster.pass_seconds(9);
-    assert_eq!(cluster.owners(WHOLE_QUEUE), NOBODY);
-    cluster.pass_seconds(1);
-    assert_eq!(cluster.owners(WHOLE_QUEUE), [0]);
-    assert_eq!(cluster.brokers[0].timeouts, 1);
+fn nothing_is_claimed_in_a_circle_with_an_outdated_broker() {
+    for (outdated, owners) in [(Some(2), &NOBODY[..]), (None, &[0])] {
+        let mut cluster = Cluster::with_outdated(3, outdated);
+        cluster.attach(0, 0);
+        cluster.settle();
+        cluster.pass_seconds(20);
+        assert_eq!(cluster.owners(WHOLE_QUEUE), owners);
+    }
 }
 
 #[test]

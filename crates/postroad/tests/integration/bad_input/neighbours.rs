@@ -67,8 +67,9 @@ fn hello(name: &str, change: impl FnOnce(&mut Fields)) -> Open {
     properties.insert("incarnation", 1_u64);
     properties.insert("link", "A");
     properties.insert("time", now());
-    properties.insert("lowest-version", 1_u32);
-    properties.insert("highest-version", 1_u32);
+    properties.insert("lowest-version", 3_u32);
+    properties.insert("highest-version", 3_u32);
+    properties.insert("postroad:compatibility", "0.7");
     change(&mut properties);
     Open {
         container_id: name.into(),
@@ -140,13 +141,13 @@ impl Neighbour {
         });
     }
 
-    /// Sends a message that came through these brokers.
-    fn send(&mut self, id: u32, number: u64, path: &[u8]) {
-        self.send_of(Value::Null, id, number, path);
+    /// Sends a message that came through these brokers. Its number is `step` above that of the one before.
+    fn send(&mut self, id: u32, step: u64, path: &[u8]) {
+        self.send_of(Value::Null, id, step, path);
     }
 
     /// Sends a message with this origin.
-    fn send_of(&mut self, origin: Value, id: u32, number: u64, path: &[u8]) {
+    fn send_of(&mut self, origin: Value, id: u32, step: u64, path: &[u8]) {
         let transit = Value::described(2_u64, Value::List(vec![Value::Binary(path.to_vec().into())]));
         let carried = Value::List(vec![origin, Value::Null, Value::Null, Value::Null, transit]);
         let mut annotations = Map::default();
@@ -156,7 +157,7 @@ impl Neighbour {
             body: Body::Value(Value::String("from a peer".into())),
             ..Message::default()
         };
-        let tag = [&number.to_be_bytes()[..], &[1]].concat();
+        let tag = [&step.to_be_bytes()[..], &[1]].concat();
         let transfer = Transfer { delivery_tag: DeliveryTag::new(&tag).ok(), ..transfer(0, id) };
         self.0.put_payload(0, &transfer, &message.to_bytes());
     }
@@ -206,7 +207,7 @@ fn a_neighbour_that_passes_messages_off_as_those_of_others_is_cut_off() {
         neighbour.attach();
         neighbour.send(0, 1, &ID);
         neighbour.is_accepted();
-        neighbour.send(1, 2, &[9; 16]);
+        neighbour.send(1, 1, &[9; 16]);
     });
 }
 
@@ -224,9 +225,10 @@ fn a_neighbour_can_not_take_the_place_of_messages_that_are_yet_to_come() {
     let uid: Vec<u8> = (0..uid.len()).step_by(2).map(byte).collect();
     let mut neighbour = Neighbour::connect(&broker);
     neighbour.attach_to("w");
-    for (id, event) in [(0, 1_u64), (1, 2)] {
-        let origin = [&uid[..], &event.to_be_bytes()].concat();
-        neighbour.send_of(Value::Binary(origin.into()), id, u64::from(id) + 1, &ID);
+    // An event id crosses as its difference from the one before.
+    for id in 0..2 {
+        let origin = [&uid[..], &1_u64.to_be_bytes()].concat();
+        neighbour.send_of(Value::Binary(origin.into()), id, 1, &ID);
         neighbour.is_accepted();
     }
     // The first message could have come back. The second one is not there yet.
@@ -258,7 +260,7 @@ fn a_number_that_does_not_rise_ends_the_flow_only() {
     neighbour.attach();
     neighbour.send(0, 5, &ID);
     neighbour.is_accepted();
-    neighbour.send(1, 5, &ID);
+    neighbour.send(1, 0, &ID);
     let text = neighbour.detached().description.unwrap();
     assert_eq!(text, "message 5 arrived after message 5: sequence numbers of a flow must increase");
     assert!(shown(&broker).contains("running"));
@@ -315,11 +317,20 @@ fn another_version_is_refused() {
     });
     // It calls again and again, and is logged once.
     for _ in 0..3 {
-        refused(&broker, Peer::connect(broker.address), &open, "supports link protocol versions 8 to 9");
+        refused(&broker, Peer::connect(broker.address), &open, "requires link protocol version 8");
     }
-    assert!(shown(&broker).contains("supports link protocol versions 8 to 9"));
-    is_in_status(&broker, "supports link protocol versions 8 to 9");
-    broker.warned_once(&["link refused", "supports link protocol versions 8 to 9"]);
+    assert!(shown(&broker).contains("requires link protocol version 8"));
+    is_in_status(&broker, "requires link protocol version 8");
+    broker.warned_once(&["link refused", "requires link protocol version 8"]);
+}
+
+#[test]
+fn a_peer_at_an_earlier_compatibility_is_refused_and_named() {
+    let broker = start("");
+    let open = hello("B", |properties| properties.insert("postroad:compatibility", "0.3"));
+    refused(&broker, Peer::connect(broker.address), &open, "broker 'B' runs compatibility 0.3");
+    is_in_status(&broker, "broker 'B' runs compatibility 0.3");
+    broker.warned_once(&["link refused", "LINK_PEER_MISMATCH"]);
 }
 
 #[test]

@@ -162,6 +162,10 @@ impl Peer {
     pub(crate) fn try_next(&mut self) -> Option<(Performative, Bytes)> {
         loop {
             while let Some(frame) = split_frame(&mut self.input, u32::MAX).unwrap() {
+                // A link also has line frames, whose types follow those of AMQP and SASL.
+                if frame[5] > 1 {
+                    continue;
+                }
                 if let FrameBody::Amqp { performative, payload } = decode_frame(frame).unwrap().body {
                     return Some((performative, payload));
                 }

@@ -5,7 +5,7 @@
 //! copy would reach the subscribers of publications, it waits in `holds` until the publication has arrived, or the floor has passed
 //! the barrier. The other subscribers of its channel do not wait.
 
-use super::{holds, is_enabled, own_digest, stamp_in};
+use super::{holds, own_digest, stamp_in};
 use crate::broker::Broker;
 use crate::channel::switch_off::Switch;
 use crate::federation::peer::connection::Link;
@@ -57,7 +57,7 @@ fn for_join(state: &State, join: &Join, channel: &Store, before: Option<&Extra>)
     let (log, topic) = (state.store(state.fanout.log?)?, &*channel.name);
     let publications = &state.federation.publications;
     let is_leaf = state.federation.is_leaf();
-    if !is_enabled(state) || channel.is_queue() || !(is_leaf || publications.order.stamps.has_filters()) {
+    if channel.is_queue() || !(is_leaf || publications.order.stamps.has_filters()) {
         return None;
     }
     if !is_leaf && !publications.order.stamps.is_kept(&publications.local.outward(topic)) {
@@ -131,7 +131,7 @@ pub(crate) fn hold_publication(
     event: &StoredEvent,
 ) -> Option<Result<(), Refusal>> {
     let state = &mut broker.storage.state;
-    let barrier = barrier_of(event).filter(|it| is_enabled(state) && it.entry != own_digest(state))?;
+    let barrier = barrier_of(event).filter(|it| it.entry != own_digest(state))?;
     let origin = event.extra.as_ref()?.origin.filter(|it| !holds::has_taken(state, store, *it))?;
     if holds::has_joined_copy(state, barrier.entry, origin) {
         return Some(Ok(()));
@@ -156,9 +156,7 @@ pub(crate) fn hold_joined(
         let is_mixed =
             channel_mode::has_subscribers(channel) && channel_mode::takes_publications(state, channel);
         let is_early = || extra.origin.is_some_and(|origin| !holds::has_taken(state, store, origin));
-        is_enabled(state)
-            && barrier.entry != own_digest(state)
-            && ((is_mixed && is_early()) || needs_floor(state, store, event))
+        barrier.entry != own_digest(state) && ((is_mixed && is_early()) || needs_floor(state, store, event))
     });
     let (name, mut extra) = (channel.name.to_string(), extra.clone());
     let entry = match holds::entry_for_join(state, &(name.clone(), extra.provenance.last_store())) {

@@ -17,7 +17,6 @@ use crate::state::State;
 use crate::storage::Storage;
 use crate::store::role::kept_queue;
 use postroad_model::id::BrokerId;
-use postroad_network::Feature;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -47,7 +46,7 @@ pub(super) fn request(storage: &mut Storage, entry: BrokerId, sequence: u64) {
     pass_request(storage, Floor { entry, sequence, path: Vec::new(), hub: None });
 }
 
-/// Sends a request on. Beside an older broker or a one-way link, or from a broker that is gone, no reply can come, so the order is
+/// Sends a request on. Beside ActiveMQ or a one-way link, or from a broker that is gone, no reply can come, so the order is
 /// not kept.
 fn pass_request(storage: &mut Storage, mut request: Floor) {
     let state = &mut storage.state;
@@ -55,7 +54,7 @@ fn pass_request(storage: &mut Storage, mut request: Floor) {
     let federation = &mut state.federation;
     let Some(network) = federation.routing.network.as_mut() else { return };
     let is_unanswerable = match next {
-        Some((conn, next, _)) if network.has_feature(next, Feature::Order) => {
+        Some((conn, next, _)) if network.takes_part(next) => {
             request.path.push(BrokerId(state.broker_id));
             return say(storage, conn, &Word::AskFloor(request));
         }

@@ -2,7 +2,7 @@
 
 use super::barriers::{self, barrier_of};
 use super::leaf_floor::HubBarrier;
-use super::{floor, is_enabled, stamp_of};
+use super::{floor, stamp_of};
 use crate::admin::BlockedView;
 use crate::broker::Broker;
 use crate::federation::flow::channel_wait::ChannelWait;
@@ -177,7 +177,7 @@ pub(crate) fn hold(
     is_resent: bool,
 ) -> Option<Result<(), Refusal>> {
     let state = &broker.storage.state;
-    let stamp = stamp_of(event).filter(|_| is_enabled(state) && barrier_of(event).is_none())?;
+    let stamp = stamp_of(event).filter(|_| barrier_of(event).is_none())?;
     let origin = origin_of(event)?;
     let is_next = has_predecessors(state, store, event)?;
     let hold = state.federation.publications.order.holds.0.get(&stamp.entry);
@@ -359,7 +359,7 @@ fn end_wait_if_due(state: &mut State, queue: StoreKey, hold: &mut Hold) {
     let timeout = of_policy.unwrap_or(state.settings.defaults.queue.forwarding.order_timeout);
     let reason = if timeout > 0 && state.now.mono.saturating_sub(hold.since) >= timeout {
         "order_timeout expired"
-    } else if !is_enabled(state) || !state.federation.has_links() || state.federation.is_gone(hold.entry) {
+    } else if !state.federation.has_links() || state.federation.is_gone(hold.entry) {
         "their entry broker can't resend them"
     } else {
         return;

@@ -14,7 +14,6 @@ pub(crate) mod resends;
 pub(crate) mod stamps;
 
 use crate::state::State;
-use postroad_model::compatibility::Behaviour;
 use postroad_model::id::BrokerId;
 use postroad_model::provenance::{Digest, OrderStamp};
 use postroad_record::{Extra, StoredEvent};
@@ -27,10 +26,6 @@ pub(crate) struct Order {
     requests: floor::OpenRequests,
     leaf_marks: leaf_floor::LeafMarks,
     backlog_copies: new_hub::Copies,
-}
-
-pub(crate) const fn is_enabled(state: &State) -> bool {
-    state.compatibility.has(Behaviour::OrderWithoutClocks)
 }
 
 fn own_digest(state: &State) -> Digest {

@@ -3,7 +3,6 @@
 //! It gets a copy of that backlog first, and its own join waits meanwhile. After a crash the copying starts again: a hub takes each
 //! origin once.
 
-use super::is_enabled;
 use crate::broker::Broker;
 use crate::federation::flow::joins;
 use crate::federation::publication::custody::{self, AT_ONCE};
@@ -42,7 +41,7 @@ fn older_hubs(state: &State) -> impl Iterator<Item = (&str, JoinKey)> {
 /// the other joins have yet to queue.
 pub(crate) fn begin(storage: &mut Storage, neighbour: &str) -> Option<EventId> {
     let state = &storage.state;
-    if !(state.federation.is_leaf() && is_enabled(state) && state.federation.peers.lead_to(neighbour)) {
+    if !(state.federation.is_leaf() && state.federation.peers.lead_to(neighbour)) {
         return None;
     }
     let cursor = older_hubs(state).map(|(_, join)| state.join_position(join).saturating_sub(1)).min();

@@ -3,7 +3,7 @@
 //! Predecessors are found when a publication is stored in `$topics`, whose event id is its sequence number. They are only in memory.
 //! The joins write them into their copies, so the copies of local subscribers have no stamp.
 
-use super::{is_enabled, own_digest, own_sequence, stamp_in};
+use super::{own_digest, own_sequence, stamp_in};
 use crate::broker::Broker;
 use crate::federation::publication::{custody, duplicates, mode_change, origin};
 use crate::federation::routing::interest;
@@ -84,7 +84,7 @@ impl Stamps {
 /// The name in the network of a publication that enters it here, and may leave this broker. A new leaf still has rosters for a
 /// moment, but its hubs are the entry brokers.
 fn entering_topic(state: &State, extra: &Extra) -> Option<Arc<str>> {
-    if state.federation.publications.order.stamps.filters.is_empty() || !is_enabled(state) || extra.is_local {
+    if state.federation.publications.order.stamps.filters.is_empty() || extra.is_local {
         return None;
     }
     // A broker that has just started takes itself for the entry broker until it knows its peers.

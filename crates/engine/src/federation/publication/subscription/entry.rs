@@ -1,12 +1,12 @@
 //! Which broker puts a publication into the queue of a subscription: the one where it enters the network.
 //!
-//! An *outsider* has no part in the subscription: it lacks the setting, is of an earlier release, or lies behind a link that stops some
+//! An *outsider* has no part in the subscription: it lacks the setting, or lies behind a link that stops some
 //! of the topics. Its publications come as ever to the subscription's home, which alone asks for them. Publications of the other brokers
 //! come there too, so these have [markers](super::fill_markers).
 //!
 //! A leaf knows a subscription only for a while, so it is an outsider unless it has made it. The two ways have no common order, and no
 //! broker knows when its last publication was consumed. So each keeps its way as long as the subscription lasts, whatever its role is.
-//! At compatibility 0.4 the same holds for any outsider that may have published before it takes part.
+//! The same holds for any outsider that may have published before it takes part.
 
 use crate::broker::Broker;
 use crate::channel::named_object::Object;
@@ -22,7 +22,6 @@ use crate::state::State;
 use crate::storage::Storage;
 use crate::subscription::identity::SubscriptionId;
 use crate::topic::settings::{self, before_wildcards};
-use postroad_model::compatibility::Behaviour;
 use postroad_model::id::{BrokerId, EventId, ObjectKey, StoreKey, StoreUid, WallMs};
 use postroad_record::{FilterOptions, Owner, Record, StoredEvent};
 use std::collections::{BTreeMap, BTreeSet};
@@ -32,9 +31,8 @@ use std::sync::Arc;
 pub(crate) fn note_role(storage: &mut Storage, started: WallMs) {
     let (state, before) = (&storage.state, storage.state.federation.publications.shared.leaf_until);
     let until = if state.federation.is_leaf() { WallMs::MAX } else { started };
-    let record = Record::LeafUntil { until };
-    if state.federation.is_leaf() != (before == WallMs::MAX) && state.level >= record.level() {
-        storage.record(record, true);
+    if state.federation.is_leaf() != (before == WallMs::MAX) {
+        storage.record(Record::LeafUntil { until }, true);
     }
 }
 
@@ -58,14 +56,11 @@ pub(super) fn with_part(state: &State, before: Option<&Register>, register: &Reg
 }
 
 /// Whether this broker may have published to a subscription through its home, so that its own queue would overtake that one.
-/// Beside release 0.3 it fills the subscription all the same: that release would cut the list of marks, and cause duplicates.
 fn was_outsider(state: &State, register: &Register) -> bool {
     let filter = state.federation.publications.local.inward(&register.filter);
     let since = state.federation.publications.shared.skipped.since(register);
-    let was_outsider = state.compatibility.has(Behaviour::SubscriptionStart)
-        && register.life != Life::Volatile
-        && since.is_some_and(|since| published::has_matched(state, &filter, since))
-        && !has_earlier_release(state);
+    let was_outsider = register.life != Life::Volatile
+        && since.is_some_and(|since| published::has_matched(state, &filter, since));
     if was_outsider && register.home != BrokerId(state.broker_id) {
         tracing::info!(
             subscription = %register.name, %filter,
@@ -78,15 +73,6 @@ fn was_outsider(state: &State, register: &Register) -> bool {
 /// Whether this broker is the entry broker of a publication.
 pub(super) fn enters_here(event: &StoredEvent) -> bool {
     entry_broker(event).is_none() || event.destination().is_some()
-}
-
-pub(super) fn has_earlier_release(state: &State) -> bool {
-    state
-        .federation
-        .routing
-        .network
-        .as_ref()
-        .is_some_and(|network| network.earlier_releases().next().is_some())
 }
 
 /// The channels of a filter, and `$topics`, whose joins have events to forward; each with the id of its next event.

@@ -1,7 +1,7 @@
 //! The markers by which an entry broker tells the homes of subscriptions which of them it has filled with a publication.
 //!
-//! It lists either those that it has filled, or the exceptions from all. They stand in front of the publication's path, of
-//! which release 0.3 relays only the end (docs/internals/link-protocol.md).
+//! It lists either those that it has filled, or the exceptions from all. They stand in front of the publication's path
+//! (docs/internals/link-protocol.md).
 
 use crate::channel::named_object::Object;
 use crate::federation::publication::subscription;
@@ -9,7 +9,6 @@ use crate::federation::publication::subscription::register::Register;
 use crate::federation::publication::subscription::{entry, skipped, stand_in};
 use crate::state::State;
 use crate::store::Store;
-use postroad_model::compatibility::Behaviour;
 use postroad_model::id::{BrokerId, EventId, StoreUid};
 use postroad_model::provenance::{FillMarker, Provenance};
 use postroad_record::StoredEvent;
@@ -20,9 +19,9 @@ use std::collections::{BTreeMap, BTreeSet};
 const FEW: usize = 16;
 /// The id in the mark that stands for all subscriptions of clients, apart from the exceptions.
 const ALL: &str = "all";
-/// The id in the mark that release 0.3 has for too many subscriptions. Their homes guess from the table whether it means them.
+/// The id in the mark that stored publications of release 0.3 have for too many subscriptions. Their homes guess from the table whether it means them.
 const MANY: &str = "";
-/// The id in the first mark of a long list. While it is there, no broker has cut the path, and no home needs to guess.
+/// The id in the mark by which releases 0.4 to 0.7 say that the list before [`MANY`] is complete.
 const UNCUT: &str = "uncut";
 /// Bytes that [`Recent`] holds at most, and those of an entry besides its marks.
 const MAX_RECENT_BYTES: usize = 8 << 20;
@@ -135,20 +134,6 @@ impl Publication<'_> {
         }
     }
 
-    /// The ids that keep a home from guessing that this broker has filled a subscription which it only holds. They stand last,
-    /// where release 0.3 does not cut them off. `None` if they would not be read, or are too many.
-    fn against_guesses(&self) -> Option<Vec<String>> {
-        let held: Vec<_> = self.subscriptions.iter().filter(|it| it.2.is_via_home).collect();
-        let reads =
-            |home| self.state.federation.routing.network.as_ref().is_some_and(|it| it.follows_recalls(home));
-        let are_read = held.iter().all(|it| reads(it.2.home));
-        if held.is_empty() || !entry::has_earlier_release(self.state) {
-            return are_read.then(Vec::new);
-        }
-        let unsettled = held.iter().filter(|it| !self.is_settled(it.1, it.2));
-        (are_read && held.len() <= FEW).then(|| unsettled.map(|it| except(it.0)).collect())
-    }
-
     /// The ids of the settled subscriptions. Those of which another broker may be the home come last.
     fn settled(&self) -> Vec<String> {
         let mut settled: Vec<_> =
@@ -225,17 +210,12 @@ fn ids_for(
     let (state, count) = (publication.state, publication.subscriptions.len());
     // A former leaf has published to subscriptions that it may still not know.
     let is_router = !state.federation.is_leaf() && state.federation.publications.shared.leaf_until == 0;
-    let last = (is_router && count > 0 && count + fillings.len() > FEW)
-        .then(|| publication.against_guesses())
-        .flatten();
-    let is_many = last.is_some();
+    let is_many = is_router && count > 0 && count + fillings.len() > FEW;
     // A stream may have another topic string at a home, where further subscriptions match.
-    let keeps_order = is_router && topic == name && state.compatibility.has(Behaviour::SubscriptionStart);
+    let keeps_order = is_router && topic == name;
     let may_say_all = (is_many || keeps_order) && subscription::is_of_network(state, topic);
     let exceptions = may_say_all.then(|| publication.exceptions([topic, name])).flatten();
-    let first = if exceptions.is_some() { Some(ALL) } else { is_many.then_some(UNCUT) };
+    let all = exceptions.is_some().then(|| ALL.to_owned());
     let settled = if is_many && exceptions.is_some() { Vec::new() } else { publication.settled() };
-    let listed = exceptions.into_iter().flatten().chain(settled).chain(fillings);
-    let last = last.into_iter().flatten().chain(is_many.then(|| MANY.to_owned()));
-    first.map(str::to_owned).into_iter().chain(listed).chain(last).collect()
+    all.into_iter().chain(exceptions.into_iter().flatten()).chain(settled).chain(fillings).collect()
 }

@@ -32,7 +32,6 @@ pub(crate) mod succession;
 pub(crate) mod watch;
 
 use crate::channel::named_object::Object;
-use crate::federation::peer::roster;
 use crate::federation::publication::subscription::register::{Life, Register};
 use crate::scheduler::Task;
 use crate::state::State;
@@ -126,7 +125,6 @@ pub(crate) const fn is_on(state: &State) -> bool {
 /// Whether a topic, or the filter that has it before its first wildcard, belongs to the network.
 pub(crate) fn is_of_network(state: &State, topic: &str) -> bool {
     state.federation.publications.shared.retained.is_on
-        && roster::has_rosters(state)
         && matches!(
             settings::topic_setting(state, topic, |settings| settings.subscriptions),
             Some((Subscriptions::Network, _))

@@ -6,7 +6,6 @@
 use crate::broker::Broker;
 use crate::channel::switch_off::Switch;
 use crate::command::ConnId;
-use crate::federation::peer::roster;
 use crate::federation::publication::subscription::{is_of_network, late};
 use crate::federation::publication::{custody, forward};
 use crate::ingest::event::Facts;
@@ -133,7 +132,6 @@ pub(crate) const fn is_on(state: &State) -> bool {
 pub(crate) fn is_shared(state: &State, topic: &str) -> bool {
     is_of_network(state, topic)
         || (state.federation.publications.shared.retained.is_on_alone
-            && roster::has_rosters(state)
             && matches!(settings::topic_setting(state, topic, share_retained), Some((true, _)))
             && settings::goes_abroad(state, topic))
 }

@@ -49,7 +49,7 @@ pub(crate) struct Skipped {
     /// The versions of the rosters and of the topology when the rosters were last looked at.
     seen: (u64, u64),
     review: Review,
-    /// The time since which this broker stores needs; 0 if it does not, like release 0.3 and brokers without the setting.
+    /// The time since which this broker stores needs; 0 if it does not, like a broker without the setting.
     pub(crate) tracked_since: WallMs,
     /// Publications below this id in `$topics` may have had needs that have ended since.
     pub(super) current_from: EventId,
@@ -141,7 +141,6 @@ pub(super) fn is_tracking(state: &State) -> bool {
 
 fn can_store(state: &State) -> bool {
     !state.runtime.disk.is_full
-        && state.level >= record(UNKNOWN, &(BrokerId::default(), String::new()), true).level()
 }
 
 /// Whether the table has the current entries of a broker, or will never have any again.
