@@ -552,7 +552,11 @@ mod tests {
             ("a/+/b", topic, &["topic://a/+/b"]),
             ("sms.+49", topic, &["topic://sms.%2B49"]),
             ("a b|c%40d", queue, &["queue:///a%2520b%257Cc%2540d"]),
-            ("a@site?consumer.exclusive=true&priority=3", queue, &["queue:///a@site?priority=3"]),
+            (
+                "a@site?consumer.exclusive=true&priority=3",
+                queue,
+                &["queue:///a@site?priority=3&literal=true"],
+            ),
             ("a::a", None, &["queue:///a"]),
             ("t::q", queue, &["queue:///q from t"]),
             ("channel://c::o", None, &["channel://c::o"]),

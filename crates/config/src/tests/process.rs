@@ -51,7 +51,8 @@ fn every_key_is_reported_applied_and_exported_as_it_is_declared() {
     let mut wrong = Vec::new();
     // The server compares users, because that takes their passwords.
     for (section, (_, required)) in declared().iter().zip(TABLES).filter(|(it, _)| it.name() != "user") {
-        for setting in &section.settings {
+        // `compatibility` has no effect, and is not exported.
+        for setting in section.settings.iter().filter(|it| it.field.name != "compatibility") {
             let (before, key) = (base(section, required), &setting.field.name);
             let mut after = before.clone();
             after.insert(key.clone(), other_value(section, setting, &before));
@@ -75,11 +76,11 @@ fn every_key_is_reported_applied_and_exported_as_it_is_declared() {
 }
 
 #[test]
-fn a_misspelled_exclude_pattern_gets_a_warning() {
+fn an_exclude_pattern_is_accepted_in_either_syntax_or_refused() {
     let link =
         "[[link]]\nname = \"b\"\ninitiate = \"never\"\nexclude = [{ kind = \"queue\", match = \"PATTERN\" }]";
-    let warnings =
-        |pattern| parse("a.toml", &link.replace("PATTERN", pattern), &Options::default()).1.to_string();
-    assert!(warnings("hr.#").contains("in 'exclude'"), "{}", warnings("hr.#"));
-    assert!(!warnings("hr.>").contains("in 'exclude'"));
+    let is_valid =
+        |pattern| parse("a.toml", &link.replace("PATTERN", pattern), &Options::default()).0.is_some();
+    assert!(is_valid("hr.#") && is_valid("hr.>"));
+    assert!(!is_valid("hr*"));
 }
