@@ -1,16 +1,21 @@
 package postroad.jakarta.jms;
 
+import com.ibm.mq.constants.CMQC;
 import com.ibm.mq.jakarta.jms.MQDestination;
 import com.ibm.msg.client.jakarta.wmq.WMQConstants;
+import jakarta.jms.BytesMessage;
 import jakarta.jms.Destination;
 import jakarta.jms.JMSException;
 import jakarta.jms.Message;
 import jakarta.jms.MessageNotWriteableException;
+import jakarta.jms.TextMessage;
 import java.util.Collections;
 import java.util.Enumeration;
 import java.util.HashMap;
+import java.util.HashSet;
 import java.util.LinkedHashSet;
 import java.util.Map;
+import java.util.Objects;
 import java.util.Set;
 import org.apache.qpid.jms.message.JmsMessage;
 import org.apache.qpid.jms.message.JmsMessagePropertySupport;
@@ -19,7 +24,8 @@ import org.apache.qpid.jms.message.facade.JmsMessageFacade;
 /** The headers and properties of a message as IBM's client shows them, on top of a message of Qpid JMS. */
 public abstract class BaseMessage implements Message {
     private static final String NO_RFH2 = "x-opt-mq-no-rfh2";
-    private static final String RFH2 = "x-opt-mqrfh2";
+    private static final String ENCODING = WMQConstants.JMS_IBM_ENCODING;
+    private static final String CHARSET = WMQConstants.JMS_IBM_CHARACTER_SET;
     /** The provider sets these for each send, so the application's values do not travel. */
     private static final Set<String> SET_BY_PROVIDER = Set.of(
             WMQConstants.JMS_IBM_PUTAPPLTYPE, WMQConstants.JMS_IBM_PUTDATE, WMQConstants.JMS_IBM_PUTTIME, WMQConstants.JMSX_USERID);
@@ -29,6 +35,13 @@ public abstract class BaseMessage implements Message {
     final Map<String, Object> local = new HashMap<>();
     /** The broker of a received message whose descriptor has not been read yet. Most applications never need it. */
     private String unreadFrom;
+    /** The encoding and character set of bytes that the application has not written. They hold also without the properties. */
+    private Map<String, Object> bodyLabels = Map.of();
+    /** The properties that a send has set, and that the next send must not take for the application's choice. */
+    private final Set<String> setBySend = new HashSet<>();
+    private boolean isReceived;
+    /** Whether the message was received with the fields of an MQMD. */
+    private boolean hadDescriptor;
     private boolean showsDescriptor;
     private boolean repliesWithoutRfh2;
     private MQDestination destination;
@@ -40,8 +53,10 @@ public abstract class BaseMessage implements Message {
     final void received(BrokerConnection connection, MQDestination source) throws JMSException {
         JmsMessageFacade facade = qpid.getFacade();
         unreadFrom = connection.broker();
+        isReceived = true;
         showsDescriptor = source.getMQMDReadEnabled();
-        boolean isOfMqi = facade.getTracingAnnotation(Descriptor.ANNOTATION) != null && facade.getTracingAnnotation(RFH2) == null;
+        hadDescriptor = facade.getTracingAnnotation(Descriptor.ANNOTATION) != null;
+        boolean isOfMqi = hadDescriptor && facade.getTracingAnnotation(Descriptor.RFH2) == null;
         repliesWithoutRfh2 = connection.connector.matchesTargetClient && (isOfMqi || facade.getTracingAnnotation(NO_RFH2) != null);
     }
 
@@ -53,7 +68,7 @@ public abstract class BaseMessage implements Message {
         readDescriptor();
         JmsMessageFacade facade = qpid.getFacade();
         facade.removeTracingAnnotation(Descriptor.ANNOTATION);
-        facade.removeTracingAnnotation(RFH2);
+        facade.removeTracingAnnotation(Descriptor.RFH2);
         facade.removeTracingAnnotation(NO_RFH2);
         int style = target.getMessageBodyStyle();
         boolean isForMqi = target.getTargetClient() == WMQConstants.WMQ_CLIENT_NONJMS_MQ;
@@ -66,7 +81,78 @@ public abstract class BaseMessage implements Message {
         if (replyTo != null) {
             facade.setReplyTo(MQDestination.toQpid(replyTo));
         }
+        if (this instanceof BytesMessage || this instanceof TextMessage) {
+            labelBody(target);
+        }
         destination = target;
+    }
+
+    /**
+     * Names the body's encoding and character set. Without them, a receiver assumes UTF-8, and an MQI application its own byte order.
+     * Opaque bytes get no encoding, because `MQGMO_CONVERT` would then warn that it cannot convert them.
+     */
+    private void labelBody(MQDestination target) throws JMSException {
+        Object encoding = chosen(ENCODING, WMQConstants.JMS_IBM_MQMD_ENCODING, target, target.getEncoding());
+        int fallback = target.getCCSID() == 0 ? Charsets.UTF_8 : target.getCCSID();
+        Object charset = chosen(CHARSET, WMQConstants.JMS_IBM_MQMD_CODEDCHARSETID, target, fallback);
+        Integer ccsid = Charsets.ccsid(charset);
+        boolean isUtf8 = ccsid != null && ccsid == Charsets.UTF_8;
+        encodeNumbers(encoding);
+        String format = Objects.toString(qpid.getObjectProperty(WMQConstants.JMS_IBM_FORMAT), "").trim();
+        boolean isStructured = hadDescriptor || !format.isEmpty() && !format.equals(CMQC.MQFMT_STRING.trim());
+        boolean mayHaveNumbers = hasNumbers() || this instanceof BytesMessage && isStructured;
+        label(ENCODING, encoding, mayHaveNumbers || !isUtf8 || !encoding.equals(WMQConstants.WMQ_ENCODING_NATIVE));
+        label(CHARSET, ccsid == null ? charset : ccsid, !isUtf8);
+    }
+
+    /** The field of MQMD takes precedence over the property, and that over the destination's value. */
+    private Object chosen(String property, String field, MQDestination target, int ofDestination) throws JMSException {
+        Object value = target.getMQMDWriteEnabled() ? local.get(field) : null;
+        if (value == null) {
+            value = local.get(property);
+        }
+        if (value == null && !setBySend.contains(property)) {
+            value = qpid.getObjectProperty(property);
+        }
+        return value != null ? value : bodyLabels.getOrDefault(property, ofDestination);
+    }
+
+    private void label(String property, Object value, boolean isNeeded) throws JMSException {
+        Object present = qpid.getObjectProperty(property);
+        if (present == null && isNeeded) {
+            setBySend.add(property);
+        }
+        // The application's name for UTF-8 stays, because every receiver assumes that character set.
+        if (isNeeded || present != null && !Objects.equals(Charsets.ccsid(present), value)) {
+            qpid.getFacade().setProperty(property, value);
+        }
+    }
+
+    /** Whether the application has written numbers that depend on the encoding. */
+    protected boolean hasNumbers() { return false; }
+
+    /** Converts the numbers that the application has written. `encoding` is a value of `JMS_IBM_Encoding`. */
+    protected void encodeNumbers(Object encoding) throws JMSException {
+        // Only a `BytesMessage` has numbers without a type.
+    }
+
+    /** The value of `JMS_IBM_Encoding` that holds for the body. */
+    protected final Object bodyEncoding() throws JMSException {
+        Object value = getObjectProperty(ENCODING);
+        return value != null ? value : bodyLabels.getOrDefault(ENCODING, WMQConstants.WMQ_ENCODING_NATIVE);
+    }
+
+    /** Marks the copy of another provider's message. JMS prescribes the representation of its numbers. */
+    final void adopted() { bodyLabels = Map.of(ENCODING, WMQConstants.WMQ_ENCODING_NATIVE); }
+
+    /** Records the character set to which a received body was converted. */
+    final void convertedTo(Object charset) throws JMSException {
+        readDescriptor();
+        local.put(CHARSET, Charsets.name(charset));
+        Integer ccsid = Charsets.ccsid(charset);
+        if (showsDescriptor && ccsid != null) {
+            local.put(WMQConstants.JMS_IBM_MQMD_CODEDCHARSETID, ccsid);
+        }
     }
 
     private void readDescriptor() throws JMSException {
@@ -98,6 +184,7 @@ public abstract class BaseMessage implements Message {
         if (name == null || !name.startsWith(Descriptor.PREFIX) && !SET_BY_PROVIDER.contains(name)) {
             qpid.setObjectProperty(name, value);
             local.remove(name);
+            setBySend.remove(name);
         } else if (qpid.isReadOnly() || qpid.isReadOnlyProperties()) {
             throw new MessageNotWriteableException("the properties are read-only: call clearProperties first");
         } else {
@@ -117,9 +204,21 @@ public abstract class BaseMessage implements Message {
 
     @Override
     public void clearProperties() throws JMSException {
+        if (isReceived && this instanceof BytesMessage) {
+            bodyLabels = Map.of(ENCODING, bodyEncoding(), CHARSET, Objects.requireNonNullElse(getObjectProperty(CHARSET), Charsets.UTF_8));
+        }
         qpid.clearProperties();
         local.clear();
+        setBySend.clear();
         unreadFrom = null;
+        isReceived = false;
+    }
+
+    @Override
+    public void clearBody() throws JMSException {
+        qpid.clearBody();
+        bodyLabels = Map.of();
+        isReceived = false;
     }
 
     private <T> T property(String name, Class<T> type) throws JMSException {
@@ -129,13 +228,21 @@ public abstract class BaseMessage implements Message {
     @Override
     public String getStringProperty(String name) throws JMSException {
         Object value = getObjectProperty(name);
+        if (value instanceof Integer && CHARSET.equals(name)) {
+            return Charsets.name(value);
+        }
         return value instanceof byte[] ? Ids.text((byte[]) value) : property(name, String.class);
+    }
+
+    @Override
+    public int getIntProperty(String name) throws JMSException {
+        Integer ccsid = CHARSET.equals(name) ? Charsets.ccsid(getObjectProperty(name)) : null;
+        return ccsid != null ? ccsid : property(name, Integer.class);
     }
 
     @Override public boolean getBooleanProperty(String name) throws JMSException { return property(name, Boolean.class); }
     @Override public byte getByteProperty(String name) throws JMSException { return property(name, Byte.class); }
     @Override public short getShortProperty(String name) throws JMSException { return property(name, Short.class); }
-    @Override public int getIntProperty(String name) throws JMSException { return property(name, Integer.class); }
     @Override public long getLongProperty(String name) throws JMSException { return property(name, Long.class); }
     @Override public float getFloatProperty(String name) throws JMSException { return property(name, Float.class); }
     @Override public double getDoubleProperty(String name) throws JMSException { return property(name, Double.class); }
@@ -199,7 +306,6 @@ public abstract class BaseMessage implements Message {
     @Override public void setJMSDeliveryTime(long value) throws JMSException { qpid.setJMSDeliveryTime(value); }
     @Override public int getJMSPriority() throws JMSException { return qpid.getJMSPriority(); }
     @Override public void setJMSPriority(int value) throws JMSException { qpid.setJMSPriority(value); }
-    @Override public void clearBody() throws JMSException { qpid.clearBody(); }
     @Override public void acknowledge() throws JMSException { Failures.run(Failures.Action.OTHER, qpid::acknowledge); }
     @Override public <T> T getBody(Class<T> type) throws JMSException { return qpid.getBody(type); }
 

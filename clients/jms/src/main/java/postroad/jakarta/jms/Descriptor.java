@@ -8,7 +8,8 @@ import jakarta.jms.DeliveryMode;
 import jakarta.jms.JMSException;
 import jakarta.jms.Queue;
 import jakarta.jms.TextMessage;
-import java.nio.charset.Charset;
+import java.nio.ByteBuffer;
+import java.nio.ByteOrder;
 import java.nio.charset.StandardCharsets;
 import java.time.Instant;
 import java.time.ZoneOffset;
@@ -29,6 +30,8 @@ final class Descriptor {
     static final String PREFIX = "JMS_IBM_MQMD_";
     /** A list of the fields in `NUMBERS`, then those in `TEXTS`, then `AccountingToken`. */
     static final String ANNOTATION = "x-opt-mqmd";
+    /** The MQRFH2 headers that an MQI application has put before its data. */
+    static final String RFH2 = "x-opt-mqrfh2";
     private static final List<String> NUMBERS = List.of(
             "Report", "Encoding", "CodedCharSetId", "Priority", "PutApplType", "MsgSeqNumber", "Offset", "MsgFlags", "OriginalLength");
     private static final List<String> TEXTS = List.of(
@@ -60,7 +63,8 @@ final class Descriptor {
             WMQConstants.JMSX_USERID, "UserIdentifier");
     private static final DateTimeFormatter DATE = DateTimeFormatter.ofPattern("yyyyMMdd").withZone(ZoneOffset.UTC);
     private static final DateTimeFormatter TIME = DateTimeFormatter.ofPattern("HHmmssSS").withZone(ZoneOffset.UTC);
-    private static final int UTF_8 = 1208;
+    /** The bytes of an MQRFH2 before its folders. */
+    private static final int RFH2_FIXED_LENGTH = 36;
 
     private Descriptor() {}
 
@@ -75,14 +79,8 @@ final class Descriptor {
     static Map<String, Object> providerProperties(Map<String, Object> descriptor) {
         Map<String, Object> properties = new HashMap<>();
         PROVIDER_PROPERTIES.forEach((name, field) -> properties.put(name, descriptor.get(PREFIX + field)));
-        properties.put(WMQConstants.JMS_IBM_CHARACTER_SET, charset((Integer) descriptor.get(PREFIX + "CodedCharSetId")));
+        properties.put(WMQConstants.JMS_IBM_CHARACTER_SET, Charsets.name(descriptor.get(PREFIX + "CodedCharSetId")));
         return properties;
-    }
-
-    /** The JVM's name of a character set, or the digits of one that it does not have. */
-    static String charset(int ccsid) {
-        String name = ccsid == UTF_8 ? "UTF-8" : ccsid == 1200 ? "UTF-16" : String.format("cp%03d", ccsid);
-        return Charset.isSupported(name) ? Charset.forName(name).name() : Integer.toString(ccsid);
     }
 
     private static Map<String, Object> fields(JmsMessage message, String broker) throws JMSException {
@@ -92,6 +90,10 @@ final class Descriptor {
         Object annotation = message.getFacade().getTracingAnnotation(ANNOTATION);
         if (annotation instanceof List) {
             restore((List<?>) annotation, fields);
+        }
+        Object headers = message.getFacade().getTracingAnnotation(RFH2);
+        if (headers instanceof Binary) {
+            describeData(((Binary) headers).asByteBuffer().slice(), fields);
         }
         // The broker may have changed the priority, and AMQP has none above 9.
         if ((Integer) fields.get("Priority") <= 9 || message.getJMSPriority() != 9) {
@@ -135,7 +137,7 @@ final class Descriptor {
         fields.put("MsgType", number(message, WMQConstants.JMS_IBM_MSGTYPE, message.getJMSReplyTo() == null ? CMQC.MQMT_DATAGRAM : CMQC.MQMT_REQUEST));
         fields.put("Feedback", number(message, WMQConstants.JMS_IBM_FEEDBACK, CMQC.MQFB_NONE));
         fields.put("Encoding", number(message, WMQConstants.JMS_IBM_ENCODING, WMQConstants.WMQ_ENCODING_NATIVE));
-        fields.put("CodedCharSetId", number(message, WMQConstants.JMS_IBM_CHARACTER_SET, UTF_8));
+        fields.put("CodedCharSetId", number(message, WMQConstants.JMS_IBM_CHARACTER_SET, Charsets.UTF_8));
         String format = message instanceof TextMessage ? CMQC.MQFMT_STRING : CMQC.MQFMT_NONE;
         fields.put("Format", Objects.toString(message.getObjectProperty(WMQConstants.JMS_IBM_FORMAT), format));
         fields.put("PutApplName", Objects.toString(message.getObjectProperty(WMQConstants.JMSX_APPID), ""));
@@ -164,6 +166,24 @@ final class Descriptor {
                     fields.put("AccountingToken", Arrays.copyOf(bytes, TOKEN_LENGTH));
                 }
             }
+        }
+    }
+
+    /** Takes the encoding and character set from the last MQRFH2, since those of MQMD describe the first header and not the data. */
+    static void describeData(ByteBuffer headers, Map<String, Object> fields) {
+        int at = 0;
+        while (headers.limit() - at >= RFH2_FIXED_LENGTH) {
+            // The version, which is 2, shows the byte order.
+            headers.order(headers.get(at + 4) == 0 ? ByteOrder.BIG_ENDIAN : ByteOrder.LITTLE_ENDIAN);
+            int length = headers.getInt(at + 8);
+            if (length < RFH2_FIXED_LENGTH || length > headers.limit() - at) {
+                return;
+            }
+            fields.put("Encoding", headers.getInt(at + 12));
+            if (headers.getInt(at + 16) > 0) {
+                fields.put("CodedCharSetId", headers.getInt(at + 16));
+            }
+            at += length;
         }
     }
 

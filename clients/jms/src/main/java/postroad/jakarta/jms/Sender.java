@@ -107,6 +107,7 @@ public final class Sender {
     /** A copy of another provider's message. */
     private BaseMessage adopt(Message foreign) throws JMSException {
         BaseMessage copy = JMSMessage.wrap(JmsMessageTransformation.transformMessage(connection, foreign));
+        copy.adopted();
         copy.setJMSCorrelationID(foreign.getJMSCorrelationID());
         copy.setJMSReplyTo(foreign.getJMSReplyTo());
         return copy;

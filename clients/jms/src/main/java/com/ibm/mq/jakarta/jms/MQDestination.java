@@ -28,6 +28,8 @@ public abstract class MQDestination extends PropertyStore implements Destination
             Map.entry(WMQConstants.WMQ_MESSAGE_BODY, WMQConstants.WMQ_MESSAGE_BODY_UNSPECIFIED),
             Map.entry(WMQConstants.WMQ_PERSISTENCE, WMQConstants.WMQ_PER_APP),
             Map.entry(WMQConstants.WMQ_PRIORITY, WMQConstants.WMQ_PRI_APP),
+            Map.entry(WMQConstants.WMQ_RECEIVE_CCSID, 1208),
+            Map.entry(WMQConstants.WMQ_RECEIVE_CONVERSION, WMQConstants.WMQ_RECEIVE_CONVERSION_CLIENT_MSG),
             Map.entry(WMQConstants.WMQ_PUT_ASYNC_ALLOWED, WMQConstants.WMQ_PUT_ASYNC_ALLOWED_AS_DEST),
             Map.entry(WMQConstants.WMQ_READ_AHEAD_ALLOWED, WMQConstants.WMQ_READ_AHEAD_ALLOWED_AS_DEST));
 

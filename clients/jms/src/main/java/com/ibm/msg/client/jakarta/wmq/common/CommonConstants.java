@@ -103,6 +103,10 @@ public interface CommonConstants extends JmsConstants {
     int WMQ_RECEIVE_CONVERSION_CLIENT_MSG = 1;
     int WMQ_ENCODING_NATIVE = 273;
 
+    // Source: IBM's documentation.
+    int WMQ_RECEIVE_CCSID_JVM_DEFAULT = 0;
+    int WMQ_RECEIVE_CONVERSION_QMGR = 2;
+
     // Source: unconfirmed.
     int WMQ_CM_BINDINGS_THEN_CLIENT = 8;
     int WMQ_CLIENT_NONJMS_MQ = 1;
@@ -123,5 +127,4 @@ public interface CommonConstants extends JmsConstants {
     int WMQ_READ_AHEAD_ALLOWED_ENABLED = 1;
     int WMQ_SHARE_CONV_ALLOWED_NO = 0;
     int WMQ_FIQ_NO = 0;
-    int WMQ_RECEIVE_CONVERSION_QMGR = 2;
 }
