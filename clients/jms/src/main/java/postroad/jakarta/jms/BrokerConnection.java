@@ -14,6 +14,7 @@ import java.util.WeakHashMap;
 import java.util.concurrent.TimeUnit;
 import org.apache.qpid.jms.JmsConnection;
 import org.apache.qpid.jms.exceptions.JmsExceptionSupport;
+import org.apache.qpid.jms.message.JmsInboundMessageDispatch;
 import org.apache.qpid.jms.message.JmsOutboundMessageDispatch;
 import org.apache.qpid.jms.meta.JmsConnectionId;
 import org.apache.qpid.jms.meta.JmsConnectionInfo;
@@ -154,6 +155,15 @@ public final class BrokerConnection extends JmsConnection {
     public void onConnectionRestored(URI uri) {
         lostAt = null;
         super.onConnectionRestored(uri);
+    }
+
+    @Override
+    public void onInboundMessage(JmsInboundMessageDispatch envelope) {
+        // `recover` dispatches an envelope again.
+        if (envelope.getMessage() != null && !(envelope.getMessage() instanceof Delivery)) {
+            envelope.setMessage(new Delivery(envelope.getMessage(), this));
+        }
+        super.onInboundMessage(envelope);
     }
 
     /** Runs a send. With `mayBeAsync`, only a persistent message outside a transaction waits for the broker. */

@@ -1,13 +1,14 @@
 package com.ibm.mq.jakarta.jms;
 
-import com.ibm.msg.client.jakarta.wmq.WMQConstants;
 import jakarta.jms.JMSException;
 import jakarta.jms.Message;
 import jakarta.jms.MessageConsumer;
 import jakarta.jms.MessageListener;
+import java.util.Objects;
 import java.util.concurrent.TimeUnit;
 import org.apache.qpid.jms.JmsMessageConsumer;
 import postroad.jakarta.jms.BrokerConnection;
+import postroad.jakarta.jms.Delivery;
 import postroad.jakarta.jms.Failures;
 import postroad.jakarta.jms.Inbound;
 
@@ -41,11 +42,8 @@ public class MQMessageConsumer implements MessageConsumer {
     }
 
     <T> T receiveBody(Class<T> type, long timeout) throws JMSException {
-        if (source.getMessageBodyStyle() == WMQConstants.WMQ_MESSAGE_BODY_MQ) {
-            Message message = receive(timeout);
-            return message == null ? null : message.getBody(type);
-        }
-        return await(timeout, ms -> qpid.receiveBody(type, ms));
+        Objects.requireNonNull(type, "the type of the body is null");
+        return await(timeout, ms -> Delivery.receiveBody(qpid, source, type, ms));
     }
 
     /** Waits forever for a timeout of 0, and not at all for a negative one. A stop of the connection ends a limited wait. */
