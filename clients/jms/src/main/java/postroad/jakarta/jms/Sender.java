@@ -8,6 +8,7 @@ import jakarta.jms.JMSException;
 import jakarta.jms.Message;
 import jakarta.jms.MessageFormatException;
 import jakarta.jms.MessageProducer;
+import java.lang.reflect.Modifier;
 import org.apache.qpid.jms.JmsDestination;
 import org.apache.qpid.jms.JmsSession;
 import org.apache.qpid.jms.exceptions.JmsExceptionSupport;
@@ -72,11 +73,11 @@ public final class Sender {
         int allowed = target.getPutAsyncAllowed();
         boolean mayBeAsync = listener != null || allowed == WMQConstants.WMQ_PUT_ASYNC_ALLOWED_ENABLED
                 || connection.connector.allowsPutAsync && allowed != WMQConstants.WMQ_PUT_ASYNC_ALLOWED_DISABLED;
-        connection.runSend(mayBeAsync, () -> transmit(address, message.qpid, options, completion(listener, original)));
+        connection.runSend(mayBeAsync, () -> transmit(address, message.qpid, options, completion(listener, message, original)));
         if (target.getMQMDReadEnabled()) {
             message.local.putAll(Descriptor.read(message.qpid, connection.broker()));
         }
-        if (message != original) {
+        if (listener == null) {
             copySendHeaders(message, original);
         }
     }
@@ -93,9 +94,18 @@ public final class Sender {
         }
     }
 
-    private static CompletionListener completion(CompletionListener listener, Message original) {
+    private static CompletionListener completion(CompletionListener listener, BaseMessage message, Message original) {
         return listener == null ? null : new CompletionListener() {
-            @Override public void onCompletion(Message sent) { listener.onCompletion(original); }
+            @Override
+            public void onCompletion(Message sent) {
+                try {
+                    copySendHeaders(message, original);
+                } catch (JMSException failure) {
+                    listener.onException(original, failure);
+                    return;
+                }
+                listener.onCompletion(original);
+            }
 
             @Override
             public void onException(Message sent, Exception failure) {
@@ -113,12 +123,28 @@ public final class Sender {
         return copy;
     }
 
+    /** Sets the headers that JMS requires a send to set on another provider's message. */
     private static void copySendHeaders(Message from, Message to) throws JMSException {
+        if (from == to) {
+            return;
+        }
         to.setJMSMessageID(from.getJMSMessageID());
         to.setJMSDestination(from.getJMSDestination());
         to.setJMSDeliveryMode(from.getJMSDeliveryMode());
         to.setJMSPriority(from.getJMSPriority());
         to.setJMSTimestamp(from.getJMSTimestamp());
         to.setJMSExpiration(from.getJMSExpiration());
+        if (hasDeliveryTime(to)) {
+            to.setJMSDeliveryTime(from.getJMSDeliveryTime());
+        }
+    }
+
+    /** A provider of JMS 1.1 does not implement the method. */
+    private static boolean hasDeliveryTime(Message message) {
+        try {
+            return !Modifier.isAbstract(message.getClass().getMethod("setJMSDeliveryTime", long.class).getModifiers());
+        } catch (NoSuchMethodException impossible) {
+            throw new AssertionError("the interface declares the method", impossible);
+        }
     }
 }
