@@ -120,6 +120,14 @@ public final class BrokerConnection extends JmsConnection {
     /** Whether consumers read ahead where their destination does not say. */
     public boolean allowsReadAhead() { return connector.allowsReadAhead; }
 
+    /** Whether the factory selects character wildcards for subscriptions. */
+    public boolean hasCharacterWildcards() { return connector.hasCharacterWildcards; }
+
+    /** Whether the `ExceptionListener` gets a failure that no call reports. */
+    public boolean reports(JMSException failure) {
+        return connector.reportsAllFailures || isFailed() || Failures.reasonOf(failure) == CMQC.MQRC_CONNECTION_BROKEN;
+    }
+
     boolean reconnects() { return provider instanceof FailoverProvider; }
 
     /** Ends the reconnection when its time is over. The reconnecting thread calls this before each attempt. */

@@ -2,6 +2,7 @@ package postroad.jakarta.jms;
 
 import com.ibm.mq.MQException;
 import com.ibm.mq.constants.CMQC;
+import java.net.InetSocketAddress;
 import java.net.URI;
 import java.util.HashMap;
 import org.apache.qpid.jms.message.JmsOutboundMessageDispatch;
@@ -20,6 +21,7 @@ import org.apache.qpid.jms.provider.amqp.AmqpAbstractResource;
 import org.apache.qpid.jms.provider.amqp.AmqpProducer;
 import org.apache.qpid.jms.provider.amqp.AmqpProvider;
 import org.apache.qpid.jms.provider.amqp.AmqpSession;
+import org.apache.qpid.jms.provider.exceptions.ProviderIOException;
 import org.apache.qpid.jms.transports.TransportOptions;
 import org.apache.qpid.jms.transports.netty.NettyTcpTransport;
 
@@ -69,12 +71,25 @@ public final class BrokerProvider extends AmqpProvider {
             setSaslMechanisms(new String[] {"EXTERNAL", "PLAIN"});
         }
         getTransport().getTransportOptions().setConnectTimeout(connector.timeoutMs);
+        if (connector.localAddress != null) {
+            bind(connector.localAddress);
+        }
         if (getTransport() instanceof TlsTransport) {
             ((TlsTransport) getTransport()).configure(endpoint, connector.sockets);
         } else {
             ((PlainTransport) getTransport()).endpoint = endpoint;
         }
         super.connect(info);
+    }
+
+    private void bind(LocalAddress address) throws ProviderException {
+        try {
+            InetSocketAddress free = address.findFree();
+            getTransport().getTransportOptions().setLocalAddress(free.getAddress().getHostAddress());
+            getTransport().getTransportOptions().setLocalPort(free.getPort());
+        } catch (MQException unavailable) {
+            throw new ProviderIOException(unavailable.getMessage(), unavailable);
+        }
     }
 
     @Override

@@ -30,6 +30,10 @@ public final class Connector {
     final long reconnectTimeoutMs;
     final int timeoutMs;
     final boolean matchesTargetClient;
+    final boolean hasCharacterWildcards;
+    final boolean reportsAllFailures;
+    /** Null if the system chooses. */
+    final LocalAddress localAddress;
     final boolean allowsReadAhead;
     final boolean allowsPutAsync;
     private final int reconnect;
@@ -37,7 +41,7 @@ public final class Connector {
 
     public Connector(PropertyStore factory, String user, String password) throws JMSException {
         Unsupported.checkProcess();
-        Unsupported.checkProperties(factory.explicit());
+        Property.check(factory.explicit());
         String name = text(factory, WMQConstants.WMQ_QUEUE_MANAGER);
         manager = name.isEmpty() || name.startsWith("*") ? null : name;
         endpoints = endpoints(factory, name);
@@ -53,6 +57,10 @@ public final class Connector {
         }
         reconnectTimeoutMs = 1000L * factory.getIntProperty(WMQConstants.WMQ_CLIENT_RECONNECT_TIMEOUT);
         matchesTargetClient = factory.flag(WMQConstants.WMQ_TARGET_CLIENT_MATCHING);
+        hasCharacterWildcards = factory.getIntProperty(WMQConstants.WMQ_WILDCARD_FORMAT) == WMQConstants.WMQ_WILDCARD_CHAR_ONLY;
+        reportsAllFailures = factory.getIntProperty(WMQConstants.ASYNC_EXCEPTIONS) == WMQConstants.ASYNC_EXCEPTIONS_ALL;
+        String local = text(factory, WMQConstants.WMQ_LOCAL_ADDRESS);
+        localAddress = local.isEmpty() ? null : new LocalAddress(local);
         String seconds = System.getProperty(TIMEOUT_PROPERTY, "60");
         if (!seconds.matches("[1-9][0-9]{0,4}")) {
             throw Failures.of(CMQC.MQRC_ENVIRONMENT_ERROR, TIMEOUT_PROPERTY + " is '" + seconds + "': set it to a number from 1 to 99999");

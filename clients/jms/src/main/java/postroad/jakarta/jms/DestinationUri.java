@@ -14,7 +14,7 @@ public final class DestinationUri {
     /** The property with the name of the queue or topic. Source: starter list. */
     public static final String NAME = "XMSC_DESTINATION_NAME";
     /** The options that only the broker has. Those of IBM MQ are applied by the library. */
-    private static final Set<String> BROKER_OPTIONS = Set.of("report", "bind", "local", "literal");
+    public static final Set<String> BROKER_OPTIONS = Set.of("report", "bind", "local", "literal");
 
     private DestinationUri() {}
 

@@ -45,7 +45,7 @@ public abstract class PropertyStore implements JmsPropertyContext, Referenceable
     protected final int number(String name) { return Failures.callUnchecked(() -> getIntProperty(name)); }
 
     protected final boolean flag(String name) {
-        String text = text(name);
+        String text = Objects.toString(text(name), "").trim();
         return Boolean.parseBoolean(text) || "1".equals(text) || "yes".equalsIgnoreCase(text);
     }
 

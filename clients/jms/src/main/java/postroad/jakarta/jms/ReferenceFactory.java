@@ -1,8 +1,10 @@
 package postroad.jakarta.jms;
 
+import com.ibm.mq.jakarta.jms.MQDestination;
 import com.ibm.msg.client.jakarta.wmq.WMQConstants;
 import java.util.Collections;
 import java.util.Hashtable;
+import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.function.Supplier;
@@ -16,43 +18,6 @@ import javax.naming.spi.ObjectFactory;
 
 /** Converts between JNDI references and connection factories or destinations. */
 public abstract class ReferenceFactory implements ObjectFactory {
-    /** The properties behind the short names of IBM's administration tool. Any other name stands for itself. */
-    private static final Map<String, String> SHORT_NAMES = Map.ofEntries(
-            Map.entry("APPNAME", WMQConstants.WMQ_APPLICATIONNAME),
-            Map.entry("CCDT", WMQConstants.WMQ_CCDTURL),
-            Map.entry("CCDTURL", WMQConstants.WMQ_CCDTURL),
-            Map.entry("CHAN", WMQConstants.WMQ_CHANNEL),
-            Map.entry("CID", WMQConstants.CLIENT_ID),
-            Map.entry("CNLIST", WMQConstants.WMQ_CONNECTION_NAME_LIST),
-            Map.entry("CROPT", WMQConstants.WMQ_CLIENT_RECONNECT_OPTIONS),
-            Map.entry("CRSHOSTS", WMQConstants.WMQ_CONNECTION_NAME_LIST),
-            Map.entry("CRT", WMQConstants.WMQ_CLIENT_RECONNECT_TIMEOUT),
-            Map.entry("HOST", WMQConstants.WMQ_HOST_NAME),
-            Map.entry("PORT", WMQConstants.WMQ_PORT),
-            Map.entry("QMGR", WMQConstants.WMQ_QUEUE_MANAGER),
-            Map.entry("RCX", WMQConstants.WMQ_RECEIVE_EXIT),
-            Map.entry("SCPHS", WMQConstants.WMQ_SSL_CIPHER_SUITE),
-            Map.entry("SCRL", WMQConstants.WMQ_SSL_CERT_STORES_STR),
-            Map.entry("SCX", WMQConstants.WMQ_SECURITY_EXIT),
-            Map.entry("SDX", WMQConstants.WMQ_SEND_EXIT),
-            Map.entry("SFIPS", WMQConstants.WMQ_SSL_FIPS_REQUIRED),
-            Map.entry("SPEER", WMQConstants.WMQ_SSL_PEER_NAME),
-            Map.entry("SRC", WMQConstants.WMQ_SSL_KEY_RESETCOUNT),
-            Map.entry("TCM", WMQConstants.WMQ_TARGET_CLIENT_MATCHING),
-            Map.entry("TRAN", WMQConstants.WMQ_CONNECTION_MODE),
-            Map.entry("EXP", WMQConstants.WMQ_EXPIRY),
-            Map.entry("MBODY", WMQConstants.WMQ_MESSAGE_BODY),
-            Map.entry("MDCTX", WMQConstants.WMQ_MQMD_MESSAGE_CONTEXT),
-            Map.entry("MDR", WMQConstants.WMQ_MQMD_READ_ENABLED),
-            Map.entry("MDW", WMQConstants.WMQ_MQMD_WRITE_ENABLED),
-            Map.entry("PAALD", WMQConstants.WMQ_PUT_ASYNC_ALLOWED),
-            Map.entry("PER", WMQConstants.WMQ_PERSISTENCE),
-            Map.entry("PRI", WMQConstants.WMQ_PRIORITY),
-            Map.entry("QU", DestinationUri.NAME),
-            Map.entry("RAALD", WMQConstants.WMQ_READ_AHEAD_ALLOWED),
-            Map.entry("TC", WMQConstants.WMQ_TARGET_CLIENT),
-            Map.entry("TOP", DestinationUri.NAME));
-
     private final Supplier<PropertyStore> constructor;
 
     protected ReferenceFactory(Supplier<PropertyStore> constructor) { this.constructor = constructor; }
@@ -63,17 +28,35 @@ public abstract class ReferenceFactory implements ObjectFactory {
             return null;
         }
         PropertyStore created = constructor.get();
-        for (RefAddr address : Collections.list(((Reference) object).getAll())) {
-            String property = SHORT_NAMES.getOrDefault(address.getType(), address.getType());
+        List<RefAddr> addresses = Collections.list(((Reference) object).getAll());
+        boolean hasLongNames = addresses.stream().anyMatch(address -> address.getType().equals("XMSC_ADMIN_OBJECT_TYPE"));
+        for (RefAddr address : addresses) {
+            String property = longName(address.getType(), created);
             Object value = address.getContent();
             // IBM's tool writes these for properties that are not set.
             boolean isUnset = value == null || value.equals("") || property.equals(WMQConstants.WMQ_CCDTURL) && value.equals("null")
                     || property.equals(WMQConstants.WMQ_CONNECTION_NAME_LIST) && value.equals("localhost(1414)");
-            if (!isUnset) {
+            if (!isUnset && (Property.all().containsKey(property) || !isRedundant(property, value, hasLongNames))) {
                 created.put(property, value);
             }
         }
         return created;
+    }
+
+    /** Two short names mean different properties for a factory and a destination. */
+    private static String longName(String name, PropertyStore object) {
+        if (object instanceof MQDestination) {
+            return Property.longName(name);
+        }
+        return name.equals("CCS") ? WMQConstants.WMQ_QMGR_CCSID : name.equals("DESC") ? WMQConstants.WMQ_CF_DESCRIPTION : Property.longName(name);
+    }
+
+    /**
+     * Whether an unknown address can be dropped. IBM's tool writes every property of its release, also those that are off,
+     * and it writes those of a factory under both the short and the long name.
+     */
+    private static boolean isRedundant(String name, Object value, boolean hasLongNames) {
+        return Property.isOff(value) || hasLongNames && name.matches("[A-Z]+");
     }
 
     /** A reference with all properties but the secrets, which do not belong in a directory. */

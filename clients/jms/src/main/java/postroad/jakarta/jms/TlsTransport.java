@@ -57,6 +57,9 @@ final class TlsTransport implements Transport {
     @Override
     public ScheduledExecutorService connect(Runnable initialise, SSLContext unused) throws IOException {
         tcp.setTcpNoDelay(true);
+        if (options.getLocalAddress() != null) {
+            tcp.bind(new InetSocketAddress(options.getLocalAddress(), options.getLocalPort()));
+        }
         tcp.connect(new InetSocketAddress(endpoint.host, endpoint.port), options.getConnectTimeout());
         try {
             handshake();

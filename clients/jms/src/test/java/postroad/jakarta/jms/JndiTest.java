@@ -60,6 +60,24 @@ class JndiTest {
     }
 
     @Test
+    void everyShortNameIsAppliedOrRefused() throws Exception {
+        String address = "CRSHOSTS=127.0.0.1(" + Launcher.freePort() + ")";
+        Files.writeString(directory.resolve(".bindings"), String.join("",
+                entry("exit", MQConnectionFactory.class, "TRAN=1", address, "SXC=com.example.Exit"),
+                entry("unknown", MQConnectionFactory.class, "TRAN=1", address, "LATER=1"),
+                entry("later", MQConnectionFactory.class, "TRAN=1", address, "LATER=1", "XMSC_WMQ_LATER=0", "XMSC_ADMIN_OBJECT_TYPE=20", "CCS=819"),
+                entry("pay", MQQueue.class, "QU=PAY", "CCS=37", "ENC=546", "RCNV=2", "RCCS=819"),
+                entry("prices", MQTopic.class, "TOP=prices/fr*", "WCFMT=1")));
+        assertEquals(2406, Fixtures.reason(((ConnectionFactory) context().lookup("exit"))::createConnection));
+        assertEquals(2046, Fixtures.reason(((ConnectionFactory) context().lookup("unknown"))::createConnection));
+        MQConnectionFactory later = (MQConnectionFactory) context().lookup("later");
+        assertEquals(819, later.getCCSID());
+        assertEquals(2538, Fixtures.reason(later::createConnection));
+        assertEquals("queue:///PAY?CCSID=37&encoding=546&receiveCCSID=819&receiveConversion=2", context().lookup("pay").toString());
+        assertEquals("topic://prices/fr*?wildcardFormat=1", context().lookup("prices").toString());
+    }
+
+    @Test
     void aBoundObjectComesBackWithoutItsPassword() throws Exception {
         MQTopicConnectionFactory factory = new MQTopicConnectionFactory();
         factory.setPort(1415);

@@ -35,10 +35,10 @@ public class MQConnection implements Connection {
         connection.setExceptionListener(failure -> {
             ExceptionListener current = listener;
             JMSException translated = Failures.translate(Failures.Action.SEND, failure);
-            if (current != null) {
+            if (current != null && connection.reports(translated)) {
                 current.onException(translated);
             } else {
-                System.getLogger(MQConnection.class.getName()).log(System.Logger.Level.WARNING, "failure without an ExceptionListener", translated);
+                System.getLogger(MQConnection.class.getName()).log(System.Logger.Level.WARNING, "failure that no ExceptionListener gets", translated);
             }
         });
         return connection;

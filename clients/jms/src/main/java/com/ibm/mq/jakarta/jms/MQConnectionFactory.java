@@ -20,6 +20,7 @@ import postroad.jakarta.jms.PropertyStore;
 public class MQConnectionFactory extends PropertyStore implements JmsConnectionFactory {
     private static final long serialVersionUID = 1;
     private static final Map<String, Object> DEFAULTS = Map.of(
+            WMQConstants.ASYNC_EXCEPTIONS, WMQConstants.ASYNC_EXCEPTIONS_ALL,
             WMQConstants.WMQ_HOST_NAME, "localhost",
             WMQConstants.WMQ_PORT, 1414,
             WMQConstants.WMQ_CHANNEL, "SYSTEM.DEF.SVRCONN",
@@ -87,6 +88,8 @@ public class MQConnectionFactory extends PropertyStore implements JmsConnectionF
 
     public void setAppName(String value) throws JMSException { put(WMQConstants.WMQ_APPLICATIONNAME, value); }
     public String getAppName() { return text(WMQConstants.WMQ_APPLICATIONNAME); }
+    public void setAsyncExceptions(int value) throws JMSException { put(WMQConstants.ASYNC_EXCEPTIONS, value); }
+    public int getAsyncExceptions() throws JMSException { return number(WMQConstants.ASYNC_EXCEPTIONS); }
     public void setCCSID(int value) throws JMSException { put(WMQConstants.WMQ_QMGR_CCSID, value); }
     public int getCCSID() { return number(WMQConstants.WMQ_QMGR_CCSID); }
     public void setChannel(String value) throws JMSException { put(WMQConstants.WMQ_CHANNEL, value); }

@@ -13,8 +13,8 @@ import org.apache.qpid.jms.JmsTemporaryQueue;
 import org.apache.qpid.jms.JmsTemporaryTopic;
 import postroad.jakarta.jms.DestinationUri;
 import postroad.jakarta.jms.Failures;
+import postroad.jakarta.jms.Property;
 import postroad.jakarta.jms.PropertyStore;
-import postroad.jakarta.jms.Unsupported;
 
 /** A queue or topic, with the properties that apply to its producers and consumers. */
 public abstract class MQDestination extends PropertyStore implements Destination {
@@ -57,14 +57,14 @@ public abstract class MQDestination extends PropertyStore implements Destination
         if (own == null) {
             return null;
         }
-        Unsupported.checkProperties(own.explicit());
+        Property.check(own.explicit());
         if (own.text(DestinationUri.NAME).isEmpty()) {
             throw Failures.of(CMQC.MQRC_OBJECT_NAME_ERROR, "the destination '" + own + "' has no name");
         }
         return own.address();
     }
 
-    abstract JmsDestination address();
+    abstract JmsDestination address() throws JMSException;
 
     /** The destination as `queue://` or `topic://` URI, with its properties. */
     public abstract String toURI();
@@ -76,12 +76,17 @@ public abstract class MQDestination extends PropertyStore implements Destination
 
     private String identity() { return toURI().split("\\?", 2)[0]; }
 
+    /** JMS and IBM MQ have different names for two properties. */
+    private String synonymUnlessSet(String name, String synonym) {
+        return value(synonym) == null || explicit().containsKey(name) ? name : synonym;
+    }
+
     public void setCCSID(int value) throws JMSException { put(WMQConstants.WMQ_CCSID, value); }
     public int getCCSID() throws JMSException { return number(WMQConstants.WMQ_CCSID); }
     public void setEncoding(int value) throws JMSException { put(WMQConstants.WMQ_ENCODING, value); }
     public int getEncoding() throws JMSException { return number(WMQConstants.WMQ_ENCODING); }
     public void setExpiry(long value) throws JMSException { put(WMQConstants.WMQ_EXPIRY, value); }
-    public long getExpiry() throws JMSException { return getLongProperty(WMQConstants.WMQ_EXPIRY); }
+    public long getExpiry() throws JMSException { return getLongProperty(synonymUnlessSet(WMQConstants.WMQ_EXPIRY, WMQConstants.TIME_TO_LIVE)); }
     public void setFailIfQuiesce(int value) throws JMSException { put(WMQConstants.WMQ_FAIL_IF_QUIESCE, value); }
     public int getFailIfQuiesce() throws JMSException { return number(WMQConstants.WMQ_FAIL_IF_QUIESCE); }
     public void setMessageBodyStyle(int value) throws JMSException { put(WMQConstants.WMQ_MESSAGE_BODY, value); }
@@ -93,7 +98,7 @@ public abstract class MQDestination extends PropertyStore implements Destination
     public void setMQMDWriteEnabled(boolean value) throws JMSException { put(WMQConstants.WMQ_MQMD_WRITE_ENABLED, value); }
     public boolean getMQMDWriteEnabled() throws JMSException { return flag(WMQConstants.WMQ_MQMD_WRITE_ENABLED); }
     public void setPersistence(int value) throws JMSException { put(WMQConstants.WMQ_PERSISTENCE, value); }
-    public int getPersistence() throws JMSException { return number(WMQConstants.WMQ_PERSISTENCE); }
+    public int getPersistence() throws JMSException { return number(synonymUnlessSet(WMQConstants.WMQ_PERSISTENCE, WMQConstants.DELIVERY_MODE)); }
     public void setPriority(int value) throws JMSException { put(WMQConstants.WMQ_PRIORITY, value); }
     public int getPriority() throws JMSException { return number(WMQConstants.WMQ_PRIORITY); }
     public void setPutAsyncAllowed(int value) throws JMSException { put(WMQConstants.WMQ_PUT_ASYNC_ALLOWED, value); }

@@ -97,7 +97,10 @@ public class MQSession implements Session {
     private MessageConsumer consumer(Destination source, String selector, boolean isExclusive, Failures.Call<MessageConsumer> create)
             throws JMSException {
         MQDestination own = required(source);
-        int allowed = own.getReadAheadAllowed();
+        if (own instanceof MQTopic) {
+            ((MQTopic) own).checkWildcards(connection().hasCharacterWildcards());
+        }
+        int allowed = own.getIntProperty(WMQConstants.WMQ_READ_AHEAD_ALLOWED);
         boolean readsAhead = allowed == WMQConstants.WMQ_READ_AHEAD_ALLOWED_ENABLED
                 || (isExclusive || connection().allowsReadAhead()) && allowed != WMQConstants.WMQ_READ_AHEAD_ALLOWED_DISABLED;
         ((JmsDefaultPrefetchPolicy) qpid.getPrefetchPolicy()).setAll(readsAhead ? READ_AHEAD : 0);

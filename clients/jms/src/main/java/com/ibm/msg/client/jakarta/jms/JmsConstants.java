@@ -82,6 +82,10 @@ public interface JmsConstants {
 
     // Source: bindings file.
     String WMQ_PROVIDER = "com.ibm.msg.client.wmq";
+    int ASYNC_EXCEPTIONS_CONNECTIONBROKEN = 1;
+
+    // Source: IBM's documentation.
+    int ASYNC_EXCEPTIONS_ALL = -1;
 
     // Source: unconfirmed.
     String JAKARTA_WMQ_PROVIDER = "com.ibm.msg.client.jakarta" + ".wmq";
