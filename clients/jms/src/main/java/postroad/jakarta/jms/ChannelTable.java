@@ -9,6 +9,7 @@ import java.net.URI;
 import java.nio.charset.StandardCharsets;
 import java.util.ArrayList;
 import java.util.Comparator;
+import java.util.HashMap;
 import java.util.List;
 import java.util.Locale;
 import java.util.Map;
@@ -18,8 +19,11 @@ import java.util.Set;
 
 /** Reads a client channel definition table (CCDT) in JSON, and orders its channels by weight. */
 final class ChannelTable {
-    /** With the affinity `preferred`, all connections of a process use the same order. */
-    private static final long PROCESS_SEED = new Random().nextLong();
+    /**
+     * For the affinity `preferred`: the order that this process has for a set of weighted channels, as positions in that set.
+     * A changed table has another key, and so begins with a new order.
+     */
+    private static final Map<String, List<Integer>> PREFERRED = new HashMap<>();
     private static final int MAX_BYTES = 16 << 20;
     private static final Map<String, Integer> RECONNECT = Map.of(
             "", WMQConstants.WMQ_CLIENT_RECONNECT_AS_DEF,
@@ -34,6 +38,8 @@ final class ChannelTable {
         int weight;
         boolean hasAffinity;
         final List<Endpoint> endpoints = new ArrayList<>();
+
+        @Override public String toString() { return name + " " + weight + " " + endpoints; }
     }
 
     private final List<Channel> channels = new ArrayList<>();
@@ -71,7 +77,7 @@ final class ChannelTable {
         }
     }
 
-    /** The addresses in the order of the attempts: channels of weight 0 by name, then the others by a weighted random draw. */
+    /** The addresses in the order of the attempts: channels of weight 0 by name, then the others by a weighted draw (MQI-2). */
     List<Endpoint> endpoints(Random random) {
         List<Endpoint> order = new ArrayList<>();
         List<Channel> weighted = new ArrayList<>();
@@ -82,16 +88,35 @@ final class ChannelTable {
                 weighted.add(channel);
             }
         }
-        Random source = weighted.stream().allMatch(channel -> channel.hasAffinity) ? new Random(PROCESS_SEED) : random;
-        while (!weighted.isEmpty()) {
-            int draw = source.nextInt(weighted.stream().mapToInt(channel -> channel.weight).sum());
-            int index = 0;
-            while (draw >= weighted.get(index).weight) {
-                draw -= weighted.get(index++).weight;
+        boolean hasAffinity = !weighted.isEmpty() && weighted.stream().allMatch(channel -> channel.hasAffinity);
+        List<Channel> drawn = hasAffinity ? preferred(weighted) : ChannelOrder.draw(weighted, channel -> channel.weight, random.nextLong());
+        drawn.forEach(channel -> order.addAll(channel.endpoints));
+        return order;
+    }
+
+    /** The order of this host, in which each channel that has failed at all its addresses has moved to the end. */
+    private static List<Channel> preferred(List<Channel> weighted) {
+        List<Channel> order = new ArrayList<>();
+        synchronized (PREFERRED) {
+            List<Integer> positions = PREFERRED.computeIfAbsent(weighted.toString(), key -> {
+                List<Integer> first = new ArrayList<>();
+                ChannelOrder.draw(weighted, channel -> channel.weight, ChannelOrder.HOST_SEED).forEach(channel -> first.add(weighted.indexOf(channel)));
+                return first;
+            });
+            for (Integer position : positions) {
+                Channel channel = weighted.get(position);
+                channel.endpoints.get(channel.endpoints.size() - 1).onFailure = () -> moveToEnd(positions, position);
+                order.add(channel);
             }
-            order.addAll(weighted.remove(index).endpoints);
         }
         return order;
+    }
+
+    private static void moveToEnd(List<Integer> positions, Integer position) {
+        synchronized (PREFERRED) {
+            positions.remove(position);
+            positions.add(position);
+        }
     }
 
     private static Channel channel(Object entry, String defaultCipher) throws JMSException {
@@ -138,7 +163,8 @@ final class ChannelTable {
         if (value == null) {
             return fallback;
         }
-        double number = value instanceof Double ? (Double) value : -1;
+        boolean isDigits = value instanceof String && ((String) value).matches("[0-9]{1,9}");
+        double number = value instanceof Double || isDigits ? Double.parseDouble(value.toString()) : -1;
         require(number >= 0 && number <= max && number == (int) number, entry, name);
         return (int) number;
     }

@@ -92,6 +92,7 @@ public final class Connector {
                 if (failure instanceof JMSSecurityException || failure instanceof InvalidClientIDException) {
                     throw failure;
                 }
+                endpoint.onFailure.run();
                 // The response of a broker says more than an address without one.
                 if (first == null || Failures.reasonOf(first) == CMQC.MQRC_HOST_NOT_AVAILABLE) {
                     if (first != null) {

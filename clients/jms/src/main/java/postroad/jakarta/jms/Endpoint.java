@@ -19,6 +19,8 @@ final class Endpoint {
     final String cipher;
     /** One of `WMQ_CLIENT_RECONNECT_*`. */
     final int reconnect;
+    /** Runs when a new connection fails at this address. */
+    Runnable onFailure = () -> {};
 
     Endpoint(String host, int port, String cipher, int reconnect) throws JMSException {
         if (!host.matches("[\\w.:%\\[\\]-]+") || port < 1 || port > 65535) {

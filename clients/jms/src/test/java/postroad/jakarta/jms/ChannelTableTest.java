@@ -63,6 +63,29 @@ class ChannelTableTest {
         }
     }
 
+    /** The MQI library's tests have the same orders. */
+    @Test
+    void theHostNameDecidesTheOrder() {
+        List<Integer> positions = List.of(0, 1, 2, 3, 4);
+        List<Integer> weights = List.of(5, 3, 2, 7, 1);
+        assertEquals(List.of(4, 3, 0, 1, 2), ChannelOrder.draw(positions, weights::get, ChannelOrder.seed("app1.example")));
+        assertEquals(List.of(0, 3, 1, 4, 2), ChannelOrder.draw(positions, weights::get, ChannelOrder.seed("app2.example")));
+    }
+
+    @Test
+    void aFailedChannelMovesToTheEndUntilTheTableChanges() throws Exception {
+        String table = table(channel("F", 1, ""), weighted("G", 2, 5, "preferred"), weighted("H", 3, 3, "preferred"), weighted("I", 4, 2, "preferred"));
+        List<Integer> before = ports(table, new Random(1));
+        new ChannelTable(table, "*GROUP", "").endpoints(new Random(1)).subList(0, 2).forEach(endpoint -> endpoint.onFailure.run());
+        assertEquals(List.of(1, before.get(2), before.get(3), before.get(1)), ports(table, new Random(1)));
+        assertEquals(before, ports(table.replace("\"I\"", "\"J\""), new Random(1)));
+    }
+
+    @Test
+    void aWeightMayBeAStringOfDigits() throws Exception {
+        assertEquals(List.of(2, 1), ports(table(channel("A", 1, "\"clientWeight\": \"7\""), channel("B", 2, "")), new Random(1)));
+    }
+
     @Test
     void aChannelBringsItsCipherAndReconnectOption() throws Exception {
         String secure = with(channel("A", 1, "\"defaultReconnect\": \"yes\""), "\"transmissionSecurity\": {\"cipherSpecification\": \"ANY\"}");

@@ -129,6 +129,28 @@ class ConnectionTest {
     }
 
     @Test
+    void aProcessStaysAwayFromAPreferredChannelThatHasFailed(@TempDir Path directory) throws Exception {
+        List<Broker> brokers = List.of(new Broker(directory.resolve("A"), "A", ""), new Broker(directory.resolve("B"), "B", ""));
+        try {
+            String table = ChannelTableTest.table(
+                    ChannelTableTest.channel("A", brokers.get(0).port, "\"clientWeight\": 1"),
+                    ChannelTableTest.channel("B", brokers.get(1).port, "\"clientWeight\": 1"));
+            MQConnectionFactory factory = Fixtures.factory(first);
+            factory.setCCDTURL(Files.writeString(directory.resolve("table.json"), table).toUri().toURL());
+            factory.setQueueManager("*GROUP");
+            Broker preferred = brokers.get(Fixtures.brokerOf(factory).equals("A") ? 0 : 1);
+            preferred.kill();
+            String other = Fixtures.brokerOf(factory);
+            preferred.start();
+            assertEquals(other, Fixtures.brokerOf(factory));
+        } finally {
+            for (Broker broker : brokers) {
+                broker.kill();
+            }
+        }
+    }
+
+    @Test
     void aConsumerContinuesAtTheNextBroker(@TempDir Path directory) throws Exception {
         Broker doomed = new Broker(directory, "QM0", Broker.queues("Q"));
         MQConnectionFactory factory = Fixtures.factory(doomed);
