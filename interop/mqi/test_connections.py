@@ -166,10 +166,10 @@ def test_an_upgraded_broker_is_not_managed_over_amqp(make_broker, connect):
 
 
 @pytest.mark.parametrize(("order", "weights", "affinity", "reached"), [
-    ("weighted", (50, 50), "none", [{b"QM1", b"QM2"}]),
-    ("weighted", (50, 50), "preferred", [{b"QM1"}, {b"QM2"}]),
+    ("", (50, 50), "none", [{b"QM1", b"QM2"}]),
+    ("", (50, 50), "preferred", [{b"QM1"}, {b"QM2"}]),
     ("weighted", (99, 0), "none", [{b"QM2"}]),
-    ("", (1, 99), "none", [{b"QM1"}]),
+    ("table", (1, 99), "none", [{b"QM1"}]),
 ])
 def test_a_channel_table_spreads_connections_by_its_weights(make_broker, monkeypatch, tmp_path, order, weights, affinity, reached):
     monkeypatch.setenv("POSTROAD_MQI_CHANNEL_ORDER", order)

@@ -1,5 +1,6 @@
 //! Where and how to connect: `MQCD`, `MQSERVER`, JSON channel tables, credentials and TLS (MQI-2, MQI-3).
 
+use crate::channel_order::{self, Preference};
 use crate::reason::{Result, check_options, fail, require};
 use crate::{field, log};
 use libmqm_sys::{self as mq, exits};
@@ -7,9 +8,7 @@ use postroad_client::{ConnectOptions, Url};
 use postroad_text::secret_variable;
 use postroad_tls::{Identity, Trust};
 use serde_json::Value as Json;
-use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, RandomState};
 use std::path::Path;
-use std::sync::LazyLock;
 use std::time::Duration;
 
 const DEFAULT_PORT: u16 = 1414;
@@ -57,28 +56,38 @@ pub struct ConnectRequest {
 /// A client channel.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Channel {
-    addresses: Vec<(String, u16)>,
-    cipher: String,
-    label: String,
+    pub(crate) addresses: Vec<(String, u16)>,
+    pub(crate) cipher: String,
+    pub(crate) label: String,
     /// One of `MQRCN_*`.
-    reconnect: i32,
+    pub(crate) reconnect: i32,
     /// Its name in a channel table.
-    name: String,
+    pub(crate) name: String,
     /// `clientWeight`, from 0 to 99.
-    weight: u64,
+    pub(crate) weight: u64,
     /// Whether it has `affinity` `none`, so that each connection draws its own order.
-    is_unbound: bool,
+    pub(crate) is_unbound: bool,
+    /// Its place in the order that the process keeps for `affinity` `preferred`.
+    pub(crate) preference: Option<Preference>,
+}
+
+/// One address of a channel.
+#[derive(Clone, Debug)]
+pub(crate) struct Target {
+    pub(crate) options: ConnectOptions,
+    /// One of `MQRCN_*`, for a connection that begins here.
+    pub(crate) reconnect: i32,
+    /// Set at a channel's last address, where a failure is that of the whole channel.
+    pub(crate) preference: Option<Preference>,
 }
 
 /// How a connection is made, now and when it is lost.
 #[derive(Clone, Debug)]
 pub(crate) struct Plan {
     /// The brokers to try, in order.
-    pub(crate) targets: Vec<ConnectOptions>,
+    pub(crate) targets: Vec<Target>,
     /// The name that the broker must have.
     pub(crate) manager: Option<String>,
-    /// One of `MQRCN_*`.
-    pub(crate) reconnect: i32,
     pub(crate) application: String,
     /// `MaxMsgLength` of MQCD, if the application has lowered it.
     max_length: Option<usize>,
@@ -125,7 +134,13 @@ impl Plan {
         let mut targets = Vec::new();
         for channel in &channels {
             let trust = trust(channel, request.tls.as_ref())?;
-            for (host, port) in channel.addresses.iter().cloned() {
+            let reconnect = match (request.options & RECONNECT, channel.reconnect) {
+                (mq::MQCNO_RECONNECT_DISABLED, _) | (_, exits::MQRCN_DISABLED) => exits::MQRCN_NO,
+                (mq::MQCNO_RECONNECT, _) => exits::MQRCN_YES,
+                (mq::MQCNO_RECONNECT_Q_MGR, _) => exits::MQRCN_Q_MGR,
+                (_, of_channel) => of_channel,
+            };
+            for (index, (host, port)) in channel.addresses.iter().cloned().enumerate() {
                 let (user, password) = login.clone().unzip();
                 let mut options =
                     ConnectOptions::new(Url { tls: trust.is_some(), host, port, user, password });
@@ -133,24 +148,18 @@ impl Plan {
                     options.container_id.replace("postroad-client", &format!("mqi-{application}"));
                 options.timeout = timeout.unwrap_or(TIMEOUT);
                 options.idle_timeout = timeout.or(options.idle_timeout);
-                targets.push(ConnectOptions { trust: trust.clone(), ..options });
+                options.trust.clone_from(&trust);
+                let is_last = index + 1 == channel.addresses.len();
+                let preference = if is_last { channel.preference.clone() } else { None };
+                targets.push(Target { options, reconnect, preference });
             }
         }
-        let reconnect = match (
-            request.options & RECONNECT,
-            channels.first().map_or(exits::MQRCN_NO, |it| it.reconnect),
-        ) {
-            (mq::MQCNO_RECONNECT_DISABLED, _) | (_, exits::MQRCN_DISABLED) => exits::MQRCN_NO,
-            (mq::MQCNO_RECONNECT, _) => exits::MQRCN_YES,
-            (mq::MQCNO_RECONNECT_Q_MGR, _) => exits::MQRCN_Q_MGR,
-            (_, of_channel) => of_channel,
-        };
         let manager = Some(request.manager.clone()).filter(|name| !name.is_empty() && !name.starts_with('*'));
         let lowered =
             request.channel.as_ref().map(|cd| cd.MaxMsgLength).filter(|length| (1..4 << 20).contains(length));
         let max_length = lowered.and_then(|length| length.try_into().ok());
         let defers_failures = variable("POSTROAD_MQI_ASYNC_FAILURES").as_deref() == Some("deferred");
-        Ok(Self { targets, manager, reconnect, application, max_length, defers_failures })
+        Ok(Self { targets, manager, application, max_length, defers_failures })
     }
 
     /// Refuses data that is longer than the channel allows.
@@ -183,43 +192,14 @@ fn channels(request: &ConnectRequest) -> Result<Vec<Channel>> {
     let bytes =
         std::fs::read(path).map_err(|error| fail(mq::MQRC_CCDT_URL_ERROR, format!("{path}: {error}")))?;
     let channels = table(&bytes, &request.manager)?;
-    // Applications of release 0.6 may rely on all of them reaching the first channel's broker.
-    if variable("POSTROAD_MQI_CHANNEL_ORDER").as_deref() != Some("weighted") {
-        if channels.iter().any(|it| it.weight > 0) {
-            log::notice(
-                "'clientWeight' in the channel table has no effect: set POSTROAD_MQI_CHANNEL_ORDER=weighted",
-            );
-        }
-        return Ok(channels);
+    match variable("POSTROAD_MQI_CHANNEL_ORDER").as_deref() {
+        None | Some("weighted") => Ok(channel_order::by_weight(channels)),
+        Some("table") => Ok(channels),
+        Some(other) => Err(fail(
+            mq::MQRC_ENVIRONMENT_ERROR,
+            format!("POSTROAD_MQI_CHANNEL_ORDER is '{other}': set it to weighted or table"),
+        )),
     }
-    let is_unbound = channels.iter().any(|it| it.weight > 0 && it.is_unbound);
-    Ok(by_weight(channels, if is_unbound { random_seed() } else { *PROCESS_SEED }))
-}
-
-/// With affinity, all connections of a process prefer the same channel.
-static PROCESS_SEED: LazyLock<u64> = LazyLock::new(random_seed);
-
-fn random_seed() -> u64 {
-    RandomState::new().hash_one(std::process::id())
-}
-
-/// The order of the attempts: channels of weight 0 by name, then the others by a weighted draw. A table without weights keeps its order.
-fn by_weight(channels: Vec<Channel>, seed: u64) -> Vec<Channel> {
-    let (mut order, mut weighted): (Vec<_>, Vec<_>) = channels.into_iter().partition(|it| it.weight == 0);
-    if !weighted.is_empty() {
-        order.sort_by(|one, other| one.name.cmp(&other.name));
-    }
-    while !weighted.is_empty() {
-        let total: u64 = weighted.iter().map(|it| it.weight).sum();
-        let mut draw = BuildHasherDefault::<DefaultHasher>::default().hash_one((seed, order.len())) % total;
-        let mut index = 0;
-        while draw >= weighted[index].weight {
-            draw -= weighted[index].weight;
-            index += 1;
-        }
-        order.push(weighted.remove(index));
-    }
-    order
 }
 
 /// Reads `HOST(PORT),HOST(PORT)`.
@@ -303,8 +283,10 @@ pub(crate) fn table(bytes: &[u8], manager: &str) -> Result<Vec<Channel>> {
     let table: Json =
         serde_json::from_slice(bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes)).map_err(invalid)?;
     let name = manager.strip_prefix('*').unwrap_or(manager);
-    let is_meant =
-        |it: &&Json| it["clientConnection"]["queueManager"].as_str().unwrap_or_default().trim() == name;
+    let is_meant = |it: &&Json| {
+        let client = &it["clientConnection"];
+        !client.is_null() && client["queueManager"].as_str().unwrap_or_default().trim() == name
+    };
     let channels = table["channel"]
         .as_array()
         .into_iter()
@@ -358,7 +340,7 @@ fn of_json(channel: &Json) -> Result<Channel> {
         Json::String(digits) => digits.parse().ok(),
         number => number.as_u64(),
     };
-    // Release 0.6 ignored weights, so a table with an invalid one must still connect.
+    // MQI-2 promises that a table with an invalid weight still connects.
     let weight = weight.filter(|it| *it <= 99).unwrap_or_else(|| {
         log::notice("a 'clientWeight' in the channel table is not between 0 and 99, and counts as 0");
         0
@@ -370,6 +352,7 @@ fn of_json(channel: &Json) -> Result<Channel> {
         name: text("/name"),
         weight,
         is_unbound: text("/connectionManagement/affinity").eq_ignore_ascii_case("none"),
+        preference: None,
         cipher: text("/transmissionSecurity/cipherSpecification"),
         label: text("/transmissionSecurity/certificateLabel"),
         reconnect: match text("/connectionManagement/defaultReconnect").to_lowercase().as_str() {
@@ -438,13 +421,7 @@ fn trust(channel: &Channel, sco: Option<&mq::MQSCO>) -> Result<Option<Trust>> {
 
 #[cfg(test)]
 mod tests {
-    use super::{Channel, by_weight, table};
-
-    fn order(weights: &[(&str, u64)], seed: u64) -> String {
-        let channel =
-            |&(name, weight): &(&str, u64)| Channel { name: name.to_owned(), weight, ..Channel::default() };
-        by_weight(weights.iter().map(channel).collect(), seed).into_iter().map(|it| it.name).collect()
-    }
+    use super::*;
 
     #[test]
     fn an_invalid_weight_counts_as_zero() {
@@ -458,11 +435,35 @@ mod tests {
     }
 
     #[test]
-    fn channels_come_first_as_often_as_their_weights_say() {
-        let orders: Vec<_> =
-            (0..1_000).map(|seed| order(&[("A", 30), ("Z", 0), ("B", 10), ("Y", 0)], seed)).collect();
-        assert!(orders.iter().all(|it| it == "YZAB" || it == "YZBA"));
-        assert!((700..800).contains(&orders.iter().filter(|it| *it == "YZAB").count()));
-        assert_eq!(order(&[("B", 0), ("A", 0)], 1), "BA");
+    fn a_server_channel_is_no_candidate_for_a_blank_name() {
+        let json = r#"{"channel": [{"name": "S", "type": "serverConnection"},
+            {"name": "C", "clientConnection": {"connection": [{"host": "localhost"}]}}]}"#;
+        assert_eq!(table(json.as_bytes(), "").ok().map(|all| all.len()), Some(1));
+    }
+
+    #[test]
+    fn a_plan_follows_the_weights_and_has_each_channels_reconnect_option() {
+        let channel = |name: &str, port: u16, management: &str| {
+            format!(
+                r#"{{"name": "{name}", "connectionManagement": {{{management}}}, "clientConnection":
+                    {{"queueManager": "QM", "connection": [{{"host": "127.0.0.1", "port": {port}}}]}}}}"#
+            )
+        };
+        let channels = [
+            channel("A", 3, r#""clientWeight": 9"#),
+            channel("C", 2, r#""defaultReconnect": "yes""#),
+            channel("B", 1, ""),
+        ];
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, format!(r#"{{"channel": [{}]}}"#, channels.join(","))).unwrap();
+        let table = file.path().to_string_lossy().into_owned();
+        let request = ConnectRequest { manager: "*QM".to_owned(), table, ..ConnectRequest::default() };
+        let targets = Plan::of(&request).unwrap().targets;
+        let planned: Vec<_> =
+            targets.iter().map(|it| (it.options.url.port, it.reconnect, it.preference.is_some())).collect();
+        assert_eq!(
+            planned,
+            [(1, exits::MQRCN_NO, false), (2, exits::MQRCN_YES, false), (3, exits::MQRCN_NO, true)]
+        );
     }
 }

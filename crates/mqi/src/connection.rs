@@ -10,7 +10,7 @@ use crate::session::Session;
 use crate::{field, ids, properties};
 use libmqm_sys as mq;
 use std::cell::Cell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicI32, Ordering};
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, TryLockError, Weak};
@@ -146,12 +146,13 @@ pub fn connect(request: &ConnectRequest) -> Result<(i32, [u8; 24], Warning)> {
     let _call = InCall::enter()?;
     let plan = Plan::of(request)?;
     let is_shared = request.options & (mq::MQCNO_HANDLE_SHARE_BLOCK | mq::MQCNO_HANDLE_SHARE_NO_BLOCK) != 0;
-    let urls: Vec<_> = plan.targets.iter().map(|target| &target.url).collect();
+    // The order of a table's channels can change between two calls.
+    let urls: BTreeSet<_> = plan.targets.iter().map(|target| format!("{:?}", target.options.url)).collect();
     let owner = (!is_shared).then(|| (std::thread::current().id(), format!("{} {urls:?}", request.manager)));
     let process = std::process::id();
     let is_same = |it: &&Arc<Connection>| owner.is_some() && it.owner == owner && it.process == process;
     let earlier: Vec<_> = lock(&CONNECTIONS).values().filter(is_same).cloned().collect();
-    let password = plan.targets.first().and_then(|it| it.url.password.clone());
+    let password = plan.targets.first().and_then(|it| it.options.url.password.clone());
     for earlier in earlier {
         // Callbacks hold the session while they wait.
         let is_broken = earlier.session.try_lock().is_ok_and(|session| session.is_broken());

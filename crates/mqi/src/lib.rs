@@ -17,6 +17,7 @@
 mod attributes;
 mod callback;
 mod channel;
+mod channel_order;
 mod charset;
 mod connection;
 mod convert;

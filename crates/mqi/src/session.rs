@@ -42,6 +42,8 @@ pub(crate) struct Session {
     /// The broker's name.
     pub(crate) broker: String,
     pub(crate) plan: Plan,
+    /// One of `MQRCN_*`.
+    reconnect: i32,
     pub(crate) objects: BTreeMap<i32, Object>,
     pub(crate) subscriptions: BTreeMap<i32, Subscription>,
     /// Each subscription that forwards to a queue holds a reference, so that the keeper drives the connection without a pause.
@@ -55,15 +57,18 @@ pub(crate) struct Session {
     work: Work,
 }
 
-/// Connects to the first broker of the plan that accepts the connection.
-async fn dial(plan: &Plan) -> Result<(Client, String)> {
+/// Connects to the first broker of the plan that accepts the connection. Also returns its channel's `MQRCN_*`.
+async fn dial(plan: &Plan) -> Result<(Client, String, i32)> {
     let mut failure = fail(mq::MQRC_HOST_NOT_AVAILABLE, "the channel has no address");
     for target in &plan.targets {
-        match dial_one(target, plan.manager.as_deref()).await {
-            Ok(connected) => return Ok(connected),
+        match dial_one(&target.options, plan.manager.as_deref()).await {
+            Ok((client, broker)) => return Ok((client, broker, target.reconnect)),
             // The first refusal says more than a later address that does not answer.
             Err(next) if failure.reason == mq::MQRC_HOST_NOT_AVAILABLE => failure = next,
             Err(_) => {}
+        }
+        if let Some(preference) = &target.preference {
+            preference.move_to_end();
         }
     }
     Err(failure)
@@ -95,14 +100,15 @@ async fn dial_one(target: &ConnectOptions, manager: Option<&str>) -> Result<(Cli
 
 impl Session {
     pub(crate) async fn connect(mut plan: Plan) -> Result<Self> {
-        let (client, broker) = dial(&plan).await?;
-        if plan.reconnect == exits::MQRCN_Q_MGR {
+        let (client, broker, reconnect) = dial(&plan).await?;
+        if reconnect == exits::MQRCN_Q_MGR {
             plan.manager = Some(broker.clone());
         }
         Ok(Self {
             client,
             broker,
             plan,
+            reconnect,
             objects: BTreeMap::new(),
             subscriptions: BTreeMap::new(),
             forwarders: Arc::default(),
@@ -115,7 +121,7 @@ impl Session {
     }
 
     pub(crate) fn user(&self) -> &str {
-        self.plan.targets.first().and_then(|target| target.url.user.as_deref()).unwrap_or_default()
+        self.plan.targets.first().and_then(|target| target.options.url.user.as_deref()).unwrap_or_default()
     }
 
     pub(crate) fn is_broken(&self) -> bool {
@@ -123,7 +129,7 @@ impl Session {
     }
 
     pub(crate) const fn reconnects(&self) -> bool {
-        matches!(self.plan.reconnect, exits::MQRCN_YES | exits::MQRCN_Q_MGR)
+        matches!(self.reconnect, exits::MQRCN_YES | exits::MQRCN_Q_MGR)
     }
 
     /// The failure of a call whose outcome is unknown, so that it must not be repeated after a reconnection.
@@ -148,13 +154,13 @@ impl Session {
             };
             let failure = tokio::select! {
                 dialled = attempt => match dialled {
-                    Ok(connected) => break connected,
+                    Ok((client, broker, _)) => break (client, broker),
                     Err(failure) => failure,
                 },
                 _ = interrupt.wait_for(|is_interrupted| *is_interrupted) => return Err(fail(mq::MQRC_CALL_INTERRUPTED, "")),
             };
             if began.elapsed() >= limit || failure.reason == mq::MQRC_NOT_AUTHORIZED {
-                self.plan.reconnect = exits::MQRCN_NO;
+                self.reconnect = exits::MQRCN_NO;
                 return Err(Failure { reason: mq::MQRC_RECONNECT_FAILED, ..failure });
             }
             delay = (delay * 2).min(Duration::from_secs(2));
@@ -266,7 +272,7 @@ impl Session {
 
     /// Commits, and closes the connection.
     pub(crate) async fn end(&mut self) -> Result<()> {
-        self.plan.reconnect = exits::MQRCN_NO;
+        self.reconnect = exits::MQRCN_NO;
         let committed = if matches!(self.work, Work::None) { Ok(()) } else { self.commit().await };
         self.subscriptions.clear();
         if !self.is_broken()
