@@ -14,6 +14,7 @@ import java.util.WeakHashMap;
 import java.util.concurrent.TimeUnit;
 import org.apache.qpid.jms.JmsConnection;
 import org.apache.qpid.jms.exceptions.JmsExceptionSupport;
+import org.apache.qpid.jms.message.JmsInboundMessageDispatch;
 import org.apache.qpid.jms.message.JmsOutboundMessageDispatch;
 import org.apache.qpid.jms.meta.JmsConnectionId;
 import org.apache.qpid.jms.meta.JmsConnectionInfo;
@@ -119,6 +120,14 @@ public final class BrokerConnection extends JmsConnection {
     /** Whether consumers read ahead where their destination does not say. */
     public boolean allowsReadAhead() { return connector.allowsReadAhead; }
 
+    /** Whether the factory selects character wildcards for subscriptions. */
+    public boolean hasCharacterWildcards() { return connector.hasCharacterWildcards; }
+
+    /** Whether the `ExceptionListener` gets a failure that no call reports. */
+    public boolean reports(JMSException failure) {
+        return connector.reportsAllFailures || isFailed() || Failures.reasonOf(failure) == CMQC.MQRC_CONNECTION_BROKEN;
+    }
+
     boolean reconnects() { return provider instanceof FailoverProvider; }
 
     /** Ends the reconnection when its time is over. The reconnecting thread calls this before each attempt. */
@@ -154,6 +163,15 @@ public final class BrokerConnection extends JmsConnection {
     public void onConnectionRestored(URI uri) {
         lostAt = null;
         super.onConnectionRestored(uri);
+    }
+
+    @Override
+    public void onInboundMessage(JmsInboundMessageDispatch envelope) {
+        // `recover` dispatches an envelope again.
+        if (envelope.getMessage() != null && !(envelope.getMessage() instanceof Delivery)) {
+            envelope.setMessage(new Delivery(envelope.getMessage(), this));
+        }
+        super.onInboundMessage(envelope);
     }
 
     /** Runs a send. With `mayBeAsync`, only a persistent message outside a transaction waits for the broker. */
