@@ -1,4 +1,4 @@
-"""Keeps what the built program stores and offers, for `test_release_promises.py`: `python keep_release.py COMMIT`.
+"""Keeps what the built program stores, and the names in its manual, for `test_release_promises.py`: `python keep_release.py COMMIT`.
 
 Do that for each release, and never again afterwards.
 """
@@ -10,7 +10,8 @@ import tempfile
 import types
 
 from conftest import brokers_in
-from harness import Cluster, eventually, offers, sites, sites_0_3, sites_0_4, sites_0_5, sites_0_6
+from harness import Cluster, eventually, offers, sites, sites_0_3, sites_0_4, sites_0_5, sites_0_6, sites_0_7
+from harness import kept as archives
 from harness.standby import must
 
 
@@ -19,23 +20,9 @@ def pack(folder, name, archive):
         packed.add(folder, name)
 
 
-def write_list(path, lines):
-    with open(path, "x") as file:
-        file.writelines(f"{line}\n" for line in sorted(set(lines)))
-
-
-def keep_offers(make_broker, kept):
-    a, b = (broker.start() for broker in sites.make_sites(make_broker))
-    sites.define(a, b)
-    sites.fill(a)
-    # The statistics follow within seconds.
-    eventually(lambda: any(store["name"] == "jobs" and store["depth"] == 3 for store in a.api.must("GET", "stores")["items"]))
-    found = {*offers.of_program(a.folder), *offers.of_broker(a)}
-    found.update(offers.of_cluster(Cluster(lambda words: make_broker(arguments=words))))
-    untyped = {offer.rpartition(" ")[0] for offer in found if offer.startswith(("member ", "cluster "))}
-    write_list(kept / "offers.txt", found - untyped)
-    write_list(kept / "rust.txt", offers.of_rust())
-    write_list(kept / "mqi.txt", offers.of_mqi())
+def keep_names(_, kept):
+    with open(kept / "names.txt", "x") as file:
+        file.writelines(f"{name}\n" for name in sorted(set(offers.documented())))
 
 
 def keep_pair(module, make_broker, kept):
@@ -49,21 +36,16 @@ def keep_pair(module, make_broker, kept):
     pack(first.data, "data", kept / f"{first.name.lower()}-killed.tar.gz")
     pack(first.folder / "backups", "backups", kept / f"{first.name.lower()}-backup.tar.gz")
     pack(second.data, "data", kept / f"{second.name.lower()}-stopped.tar.gz")
-    return first
 
 
 def keep_sites(make_broker, kept):
-    keep_pair(sites, make_broker, kept)
-    c = keep_pair(sites_0_3, make_broker, kept).start()
-    write_list(kept / "c-offers.txt", offers.of_site_c(c))
-    hub = keep_pair(sites_0_4, make_broker, kept).start()
-    write_list(kept / "e-offers.txt", offers.of_site_e(hub))
+    for module in (sites, sites_0_3, sites_0_4):
+        keep_pair(module, make_broker, kept)
 
 
 def keep_secured(make_broker, kept):
     site = sites_0_5.make_site(make_broker)
     sites_0_5.fill(site)
-    write_list(kept / "g-offers.txt", offers.of_site_g(site))
     must(site, "backup", str(site.folder / "backups"), "--user", "admin", "--password", sites_0_5.PASSWORD)
     site.kill()
     pack(site.data, "data", kept / "g-killed.tar.gz")
@@ -73,12 +55,30 @@ def keep_secured(make_broker, kept):
 def keep_balanced(make_broker, kept):
     site, peer = sites_0_6.make_sites(make_broker)
     sites_0_6.fill(site, peer)
-    write_list(kept / "h-offers.txt", offers.of_site_h(site))
     must(site, "backup", str(site.folder / "backups"), "--user", "admin", "--password", sites_0_5.PASSWORD)
     site.kill()
     pack(site.data, "data", kept / "h-killed.tar.gz")
     pack(site.folder / "backups", "backups", kept / "h-backup.tar.gz")
     pack(peer.data, "data", kept / "i-stopped.tar.gz")
+
+
+def keep_level_5(make_broker, kept):
+    site = sites_0_7.make_site(make_broker)
+    sites_0_7.fill(site)
+    must(site, "queue", "export", "orders", str(kept / "j-messages.jsonl"))
+    exported = must(site, "config", "export").replace(str(site.data), "data")
+    (kept / "j-configuration.toml").write_text(archives.without_ports(exported, [site]))
+    must(site, "backup", str(site.folder / "backups"))
+    site.kill()
+    pack(site.data, "data", kept / "j-killed.tar.gz")
+    pack(site.folder / "backups", "backups", kept / "j-backup.tar.gz")
+
+
+def keep_held(make_broker, kept):
+    brokers = sites_0_7.hold_publication(make_broker)
+    for broker in brokers:
+        broker.kill()
+    archives.pack(brokers, kept / "held.tar.gz")
 
 
 def keep_cluster(make_broker, kept):
@@ -108,7 +108,6 @@ def keep_standby(make_broker, kept):
     eventually(lambda: east.cli("site", "switch", "west").returncode, 0)
     sites_0_4.await_roles(west, east="standby", west="active")
     must(west, "send", "jobs", "at west")
-    write_list(kept / "standby-offers.txt", offers.of_standby(west))
     for member in (east, west):
         member.kill()
     pack(east.data, "data", kept / "east.tar.gz")
@@ -116,8 +115,8 @@ def keep_standby(make_broker, kept):
 
 
 if __name__ == "__main__":
-    kept = pathlib.Path(__file__).parent / "releases" / sys.argv[1]
+    kept = archives.RELEASES / sys.argv[1]
     kept.mkdir(exist_ok=True)
-    for keep in [keep_offers, keep_sites, keep_secured, keep_balanced, keep_cluster, keep_standby]:
-        with tempfile.TemporaryDirectory() as folder, brokers_in(pathlib.Path(folder), types.SimpleNamespace(), "unset") as make_broker:
+    for keep in [keep_names, keep_sites, keep_secured, keep_balanced, keep_level_5, keep_held, keep_cluster, keep_standby]:
+        with tempfile.TemporaryDirectory() as folder, brokers_in(pathlib.Path(folder), types.SimpleNamespace()) as make_broker:
             keep(make_broker, kept)

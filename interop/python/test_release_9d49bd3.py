@@ -6,8 +6,6 @@ import pytest
 
 from harness import eventually, sites
 
-pytestmark = pytest.mark.compatibility("unset")
-
 KEPT = pathlib.Path(__file__).parent / "releases" / "9d49bd3"
 ORDERS = [f"order-{number}" for number in range(1, 7)]
 

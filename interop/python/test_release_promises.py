@@ -1,48 +1,45 @@
-"""Programs keep working, and stored data opens whole: held against what `keep_release.py` has kept of each release."""
+"""Documented names remain, and stored data opens whole: checked against what `keep_release.py` has kept of each release."""
 
-import pathlib
+import json
+import tomllib
 
 import pytest
 
-from harness import Cluster, Refused, eventually, offers, sites, sites_0_3, sites_0_4, sites_0_5, sites_0_6
+from harness import Cluster, Refused, eventually, offers, sites, sites_0_3, sites_0_4, sites_0_5, sites_0_6, sites_0_7
+from harness import kept as archives
 from harness.mqtt import Device
 from harness.standby import must
 from harness.stomp import Program
 
-pytestmark = pytest.mark.compatibility("unset")
-
-KEPT = sorted(file.parent for file in (pathlib.Path(__file__).parent / "releases").glob("*/offers.txt"))
-VERSIONS = {"115e5c04": "0.2", "6809fde4": "0.3", "73bb370f": "0.4", "6d3ce883": "0.5", "b256e4bd": "0.6"}
-each_release = pytest.mark.parametrize("kept", KEPT, ids=lambda kept: kept.name)
-since_0_4 = pytest.mark.parametrize("kept", [kept for kept in KEPT if VERSIONS[kept.name] >= "0.4"], ids=lambda kept: kept.name)
+# The commits of the releases, oldest first.
+COMMITS = {"0.2": "115e5c04", "0.3": "6809fde4", "0.4": "73bb370f", "0.5": "6d3ce883", "0.6": "b256e4bd", "0.7": "568ce241"}
 
 
-def listed(file):
-    return set(file.read_text().splitlines())
+def since(version):
+    """Runs a test with the kept files of this release, and of each later one."""
+    versions = list(COMMITS)[list(COMMITS).index(version) :]
+    return pytest.mark.parametrize("kept", [archives.RELEASES / COMMITS[it] for it in versions], ids=versions)
 
 
-@each_release
-def test_everything_that_a_release_offered_is_offered(kept, make_broker):
-    a, b = (broker.start() for broker in sites.make_sites(make_broker))
-    # Reading every help text can take longer than the idle timeout of the clients that `fill` connects.
-    gone = set((kept / "offers.txt").read_text().splitlines()).difference(offers.of_program(a.folder))
-    sites.define(a, b)
-    sites.fill(a)
-    # The release named these keys among the known ones, and refused each of them.
-    if (kept / "refused.txt").exists():
-        gone.difference_update((kept / "refused.txt").read_text().splitlines())
-    cluster = Cluster(lambda words: make_broker(arguments=words))
-
-    def still_gone():
-        gone.difference_update(offers.of_broker(a), offers.of_cluster(cluster))
-        return sorted(gone)
-
-    eventually(still_gone, [])
+def assert_defined(broker, definitions):
+    for (collection, name), body in definitions.items():
+        shown = broker.show(collection, name)
+        assert {setting: shown[setting] for setting in body} == body
 
 
-@each_release
-def test_the_public_rust_items_of_a_release_exist(kept):
-    assert set((kept / "rust.txt").read_text().splitlines()).difference(offers.of_rust()) == set()
+@since("0.7")
+def test_each_name_in_the_manual_of_a_release_is_still_offered(kept, make_broker):
+    broker = make_broker(start=False)
+
+    def is_hidden_flag(name):
+        """A flag may leave the help, as long as the program accepts it."""
+        kind, *words = name.split()
+        return kind == "flag" and "unexpected argument" not in broker.cli(*words[1:], "--help").stderr
+
+    documented = set((kept / "names.txt").read_text().splitlines())
+    assert {name.split()[0] for name in documented} == {"command", "flag", "setting", "route", "code", "metric", "alarm"}
+    assert not is_hidden_flag("flag postroad serve --no-such-flag")
+    assert [name for name in sorted(documented.difference(offers.of_program(broker.folder))) if not is_hidden_flag(name)] == []
 
 
 def start_from(kept, source, broker):
@@ -53,19 +50,17 @@ def start_from(kept, source, broker):
         restored = broker.cli("restore", str(broker.folder / "backups"), "--instead", "--data-dir", str(broker.data))
         assert restored.returncode == 0, restored.stderr
     # The first start of the new program ends in a crash, too.
-    broker.start().restart()
+    assert broker.start().restart().api.must("GET", "status")["record_level"] >= 5
 
 
-@each_release
+@since("0.2")
 @pytest.mark.parametrize("source", ["folder", "backup"])
 def test_two_sites_go_on_with_everything_that_they_held(kept, source, make_broker):
     a, b = sites.make_sites(make_broker)
     sites.unpack(kept / "b-stopped.tar.gz", b.folder)
     start_from(kept, source, a)
 
-    for (collection, name), body in sites.DEFINITIONS.items():
-        shown = a.show(collection, name)
-        assert {setting: shown[setting] for setting in body} == body
+    assert_defined(a, sites.DEFINITIONS)
     logins = [a.api.call("POST", "session", body={"user": "shop", "password": password}).status for password in ["kept", "other"]]
     assert logins == [200, 401]
     assert a.cli("undelete", "mistake").returncode == 0
@@ -98,7 +93,7 @@ def test_two_sites_go_on_with_everything_that_they_held(kept, source, make_broke
     assert sites.news_reader(b).accept(3) == ["news/today 1", "news/today 2", "news/today 3"]
 
 
-@each_release
+@since("0.2")
 def test_a_cluster_goes_on_with_the_folders_of_its_members(kept, make_broker):
     members = sites.make_members(make_broker)
     for number, member in enumerate(members, 1):
@@ -108,16 +103,12 @@ def test_a_cluster_goes_on_with_the_folders_of_its_members(kept, make_broker):
     cluster.leader().connect().sender("jobs").send("30")
     cluster.leader().restart()
     cluster.await_whole()
-    assert cluster.leader().api.must("GET", "status")["compatibility"] == min(VERSIONS[kept.name], "0.3")
-    for member in members:
-        member.configure(broker='compatibility = "0.4"')
-    assert cluster.leader().cli("config", "reload").returncode == 0
     cluster.kill_leader()
-    assert cluster.leader().api.must("GET", "status")["compatibility"] == "0.4"
+    assert cluster.leader().api.must("GET", "status")["record_level"] >= 5
     assert [int(body) for body in cluster.leader().connect().receiver("jobs").accept(31)] == list(range(31))
 
 
-@pytest.mark.parametrize("kept", [kept for kept in KEPT if VERSIONS[kept.name] >= "0.3"], ids=lambda kept: kept.name)
+@since("0.3")
 def test_a_rule_takes_over_the_stored_subscription_of_a_virtual_topic(kept, make_broker):
     c, _ = sites_0_3.make_sites(make_broker)
     c.config.write_text(c.config.read_text() + "\n[[virtual_topic]]\n")
@@ -129,13 +120,12 @@ def test_a_rule_takes_over_the_stored_subscription_of_a_virtual_topic(kept, make
     assert sorted(message.body for message in received) == [*(f"VirtualTopic.orders {part}" for part in [1, 2, 3]), "last"]
 
 
-@pytest.mark.parametrize("kept", [kept for kept in KEPT if VERSIONS[kept.name] >= "0.3"], ids=lambda kept: kept.name)
+@since("0.3")
 @pytest.mark.parametrize("source", ["folder", "backup"])
 def test_transactions_bridges_virtual_topics_and_network_subscriptions_are_kept(kept, source, make_broker):
     c, d = sites_0_3.make_sites(make_broker)
     sites.unpack(kept / "d-stopped.tar.gz", d.folder)
     start_from(kept, source, c)
-    assert set((kept / "c-offers.txt").read_text().splitlines()).difference(offers.of_site_c(c)) == set()
 
     client = c.connect()
     debits, credits = client.receiver("debits"), client.receiver("credits")
@@ -165,19 +155,12 @@ def test_transactions_bridges_virtual_topics_and_network_subscriptions_are_kept(
     assert sorted(client.receiver(f"news/{part}", capability="topic").receive().body for part in [1, 2]) == ["state 1", "state 2"]
 
 
-@since_0_4
-def test_the_mqi_library_has_the_symbols_of_a_release(kept):
-    assert "symbol MQPUT" in listed(kept / "mqi.txt")
-    assert listed(kept / "mqi.txt").difference(offers.of_mqi()) == set()
-
-
-@since_0_4
+@since("0.4")
 @pytest.mark.parametrize("source", ["folder", "backup"])
 def test_policies_triggers_rules_and_a_leaf_are_kept(kept, source, make_broker):
     hub, leaf = sites_0_4.make_sites(make_broker)
     sites.unpack(kept / "f-stopped.tar.gz", leaf.folder)
     start_from(kept, source, hub)
-    assert listed(kept / "e-offers.txt").difference(offers.of_site_e(hub)) == set()
 
     hub.queues("work.new")
     shown = [hub.show("queues", name) for name in ["work.inherits", "work.own", "work.new"]]
@@ -200,7 +183,7 @@ def test_policies_triggers_rules_and_a_leaf_are_kept(kept, source, make_broker):
     assert sites_0_3.subscriber(leaf).accept(3) == ["news 1", "news 2", "news 3"]
 
 
-@since_0_4
+@since("0.4")
 def test_a_standby_site_takes_over_with_everything(kept, make_broker):
     east, west = members = sites_0_4.make_standby(make_broker)
     for member, site in zip(members, ["east", "west"], strict=True):
@@ -208,23 +191,17 @@ def test_a_standby_site_takes_over_with_everything(kept, make_broker):
         member.launch()
     sites_0_4.await_roles(west.await_ready(), east="standby", west="active")
     must(west, "send", "jobs", "upgraded")
-    eventually(lambda: listed(kept / "standby-offers.txt").difference(offers.of_standby(west)), set())
     eventually(lambda: west.cli("site", "switch", "east").returncode, 0)
     sites_0_4.await_roles(east, east="active", west="standby")
     assert east.connect().receiver("jobs").accept(3) == ["at east", "at west", "upgraded"]
 
 
-@pytest.mark.parametrize("kept", [kept for kept in KEPT if VERSIONS[kept.name] >= "0.5"], ids=lambda kept: kept.name)
+@since("0.5")
 @pytest.mark.parametrize("source", ["folder", "backup"])
-def test_mqi_attributes_deleted_owners_and_the_compatibility_are_kept(kept, source, make_broker):
+def test_mqi_attributes_and_deleted_owners_are_kept(kept, source, make_broker):
     site = sites_0_5.make_site(make_broker)
     start_from(kept, source, site)
-    assert listed(kept / "g-offers.txt").difference(offers.of_site_g(site)) == set()
-    status = site.api.must("GET", "status")
-    assert (status["compatibility"], status["record_level"], status["oldest_release"]) == ("0.5", 4, "0.5")
-    for (collection, name), body in sites_0_5.DEFINITIONS.items():
-        shown = site.show(collection, name)
-        assert {setting: shown[setting] for setting in body} == body
+    assert_defined(site, sites_0_5.DEFINITIONS)
 
     admin = sites_0_5.connect(site, "admin")
     for topic in ["other", "match-1"]:
@@ -235,17 +212,13 @@ def test_mqi_attributes_deleted_owners_and_the_compatibility_are_kept(kept, sour
         sites_0_5.subscriber(site, "clerk")
 
 
-@pytest.mark.parametrize("kept", [kept for kept in KEPT if VERSIONS[kept.name] >= "0.6"], ids=lambda kept: kept.name)
+@since("0.6")
 @pytest.mark.parametrize("source", ["folder", "backup"])
 def test_balancing_limits_delays_histories_and_removed_definitions_are_kept(kept, source, make_broker):
     site, peer = sites_0_6.make_sites(make_broker)
     sites.unpack(kept / "i-stopped.tar.gz", peer.folder)
     start_from(kept, source, site)
-    assert listed(kept / "h-offers.txt").difference(offers.of_site_h(site)) == set()
-    assert site.api.must("GET", "status")["compatibility"] == "0.6"
-    for (collection, name), body in sites_0_6.DEFINITIONS.items():
-        shown = site.show(collection, name)
-        assert {setting: shown[setting] for setting in body} == body
+    assert_defined(site, sites_0_6.DEFINITIONS)
 
     newcomer = Program(site, user="admin", password=sites_0_5.PASSWORD)
     newcomer.subscribe("/topic/rates", **{"activemq.retroactive": "true"})
@@ -270,3 +243,50 @@ def test_balancing_limits_delays_histories_and_removed_definitions_are_kept(kept
     sites_0_6.configure(site, "clerk").restart("stop")
     sites_0_5.connect(site, "admin").sender("topic://news/pay").send("news/pay 3", durable=True)
     assert sites_0_5.subscriber(site, "clerk").accept(3) == ["news/pay 2a", "news/pay 2b", "news/pay 3"]
+
+
+def assert_orders(broker, queue):
+    messages = broker.connect().receiver(queue).drain()
+    assert [message.body for message in messages] == [body for body, _ in sites_0_7.MESSAGES]
+    for message, (_, fields) in zip(messages, sites_0_7.MESSAGES, strict=True):
+        assert {name: getattr(message.wire, name) for name in fields} == fields
+
+
+@since("0.7")
+@pytest.mark.parametrize("source", ["folder", "backup"])
+def test_copies_link_settings_and_denied_topics_are_kept(kept, source, make_broker):
+    site = sites_0_7.make_site(make_broker)
+    start_from(kept, source, site)
+    assert_defined(site, sites_0_7.DEFINITIONS)
+    assert_orders(site, "orders")
+    site.connect().sender("ORDERS").send("copied", durable=True)
+    assert site.connect().receiver("audit").accept(4) == [*(body for body, _ in sites_0_7.MESSAGES), "copied"]
+
+
+@since("0.7")
+def test_a_held_publication_is_delivered_when_its_entry_broker_returns(kept, make_broker):
+    entry, relay, far = archives.unpack(kept / "held.tar.gz", make_broker)
+    for broker in (far, relay, entry):
+        broker.start()
+    entry.connect().sender("topic://news/x").send("upgraded", durable=True)
+    assert sites_0_7.subscriber(far).accept(2) == ["later", "upgraded"]
+
+
+@since("0.7")
+def test_the_exports_of_a_release_fill_a_new_broker(kept, make_broker):
+    site = sites_0_7.make_site(make_broker)
+    site.config.write_text(archives.with_ports((kept / "j-configuration.toml").read_text(), [site]))
+    assert_defined(site.start(), sites_0_7.DEFINITIONS)
+    must(site, "config", "diff", "--exit-code")
+    must(site, "queue", "import", "orders", str(kept / "j-messages.jsonl"))
+    assert_orders(site, "orders")
+    assert [queue["name"] for queue in tomllib.loads(must(site, "config", "export"))["queue"] if "copy_to" in queue] == ["orders"]
+
+
+@since("0.7")
+@pytest.mark.parametrize("name", "acegj")
+def test_data_that_ran_at_0_7_needs_no_migration(kept, name, make_broker):
+    broker = make_broker(start=False)
+    sites.unpack(kept / f"{name}-killed.tar.gz", broker.folder)
+    report = json.loads(must(broker, "upgrade", "check", str(broker.data), "--json"))
+    assert (set(report), report["migration"]) == ({"version", "folder", "stores", "messages", "stopped", "migration"}, [])

@@ -7,8 +7,6 @@ import pytest
 
 from harness.mqtt import Device
 
-pytestmark = pytest.mark.compatibility("unset")
-
 RELEASES = pathlib.Path(__file__).parent / "releases"
 FILE = {"config": '[[user]]\nname = "admin"\npassword = "secret"\n[security]\nmode = "open"\n', "broker": 'keep_deleted = "36500d"'}
 

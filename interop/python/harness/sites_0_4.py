@@ -5,7 +5,6 @@ from harness.sites_0_3 import SHARED_TOPIC, subscriber
 from harness.standby import sites_at
 from harness.waiting import eventually
 
-RELEASE = 'compatibility = "0.4"'
 VIRTUAL_TOPIC = '[[virtual_topic]]\ntopic = "Events.>"\nprefix = "Team.*."\n'
 VIRTUAL_QUEUE = "Team.audit.Events.orders"
 POLICY = {"queue": "work.>", "ttl": "36500d", "max_delivery_attempts": 4}
@@ -14,9 +13,9 @@ TRIGGER = {"initiation_queue": "starts", "process": "BILL"}
 
 def make_sites(make_broker):
     """The hub E and its leaf F, not started."""
-    hub = make_broker(SHARED_TOPIC + VIRTUAL_TOPIC + "[defaults.queue]\ncapacity = 900\n", name="E", broker=RELEASE, start=False)
+    hub = make_broker(SHARED_TOPIC + VIRTUAL_TOPIC + "[defaults.queue]\ncapacity = 900\n", name="E", start=False)
     link = f'[[link]]\nname = "E"\nto = "E"\naddress = ["{hub.url}"]\nbackoff = {{ first = "50ms", max = "500ms" }}\n'
-    leaf = make_broker(SHARED_TOPIC + link, name="F", broker=f"{RELEASE}\nleaf = true", start=False)
+    leaf = make_broker(SHARED_TOPIC + link, name="F", broker="leaf = true", start=False)
     return sites.small(hub), sites.small(leaf)
 
 
@@ -58,7 +57,7 @@ def make_standby(make_broker):
     """One member at each of the sites east and west, not started."""
     members = sites.make_members(make_broker)[:2]
     for member, site in zip(members, ["east", "west"], strict=True):
-        member.configure(f'[[queue]]\nname = "jobs"\n[cluster]\nsite = "{site}"\nreplication = "sync"\n', broker=RELEASE)
+        member.configure(f'[[queue]]\nname = "jobs"\n[cluster]\nsite = "{site}"\nreplication = "sync"\n')
     return [sites.small(member) for member in members]
 
 

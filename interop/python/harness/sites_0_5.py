@@ -17,7 +17,7 @@ DEFINITIONS = {
 
 
 def make_site(make_broker):
-    """G, not started. Only its data directory knows its compatibility."""
+    """G, not started."""
     site = make_broker(name="G", start=False)
     site.api.login = ("admin", PASSWORD)
     return with_users(site, "clerk", "auditor")
@@ -39,7 +39,6 @@ def subscriber(site, user):
 
 def fill(site):
     """Start it, and store all data. The clerk is deleted and created again with another password, which takes its subscription away."""
-    site.arguments = ["--compatibility", "0.5"]
     site.start().queues("matches", "replies", "ballast", type="persistent")
     for (collection, name), body in DEFINITIONS.items():
         site.api.must("PUT", collection, name, body=body)

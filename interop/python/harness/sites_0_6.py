@@ -70,7 +70,6 @@ def configure(site: Broker, *users: str, definitions: str = "") -> Broker:
 
 def fill(site: Broker, peer: Broker) -> None:
     """Start both, store all data, and stop the peer. The clerk, a join and a subscription leave the file with a backlog."""
-    site.arguments = peer.arguments = ["--compatibility", "0.6"]
     configure(site, "clerk", definitions=REMOVED).start().queues("ballast", type="persistent")
     for (collection, name), body in DEFINITIONS.items():
         site.api.must("PUT", collection, name, body=body)
