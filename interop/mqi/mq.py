@@ -91,4 +91,4 @@ def jms(folder: pathlib.Path, source: str = "Jms.java") -> list[str]:
     listing = folder / "classpath"
     maven = ["mvn", "--batch-mode", "--quiet", "--projects", "jakarta", "dependency:build-classpath", f"-Dmdep.outputFile={listing}"]
     subprocess.run(maven, cwd=PROGRAMS.parents[1] / "java", check=True)
-    return ["java", "-cp", listing.read_text(), str(PROGRAMS / source)]
+    return ["java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", listing.read_text(), str(PROGRAMS / source)]

@@ -153,18 +153,6 @@ def test_reconnection_creates_a_dynamic_queue_again(fragile, connect):
     proves("MQI-4")
 
 
-def test_an_upgraded_broker_is_not_managed_over_amqp(make_broker, connect):
-    broker = make_broker('[[queue]]\nname = "Q"\n', compatibility="0.3")
-    queue = ibmmq.Queue(connect(broker), "Q", IN | OUT | C.MQOO_INQUIRE)
-    put(queue, b"one")
-    with reason(C.MQRC_NOT_AUTHORIZED):
-        queue.inquire(C.MQIA_CURRENT_Q_DEPTH)
-    refused = mq.mqsc(broker, "DELETE QLOCAL(Q) PURGE")
-    assert refused.returncode != 0 and "compatibility" in refused.stdout + refused.stderr
-    assert drain(queue) == [b"one"]
-    proves("AM-21")
-
-
 @pytest.mark.parametrize(("order", "weights", "affinity", "reached"), [
     ("weighted", (50, 50), "none", [{b"QM1", b"QM2"}]),
     ("weighted", (50, 50), "preferred", [{b"QM1"}, {b"QM2"}]),

@@ -30,21 +30,15 @@ def devices_end():
     Patient.end_all()
 
 
-def compatibility_of(node):
-    """The value of the mark `compatibility` on a test or its file; None if there is none."""
-    mark = node.get_closest_marker("compatibility")
-    return mark.args[0] if mark else None
-
-
 @contextlib.contextmanager
-def brokers_in(folder, node, compatibility=None):
+def brokers_in(folder, node):
     """Make and start brokers with chosen configurations; all are ended afterwards."""
     node.brokers = brokers = []
 
     def make(config="", arguments=(), start=True, **options):
         own = folder / f"broker-{len(brokers)}"
         own.mkdir()
-        broker = Broker(own, config, **{"compatibility": compatibility, **options})
+        broker = Broker(own, config, **options)
         broker.arguments += arguments
         brokers.append(broker)
         return broker.start() if start else broker
@@ -65,9 +59,7 @@ def make_network(request, tmp_path_factory):
     def make(links, **options):
         network = Network(tmp_path_factory.mktemp("network"), links, **options)
         networks.append(network)
-        for broker in network.brokers.values():
-            broker.compatibility = compatibility_of(request.node)
-            brokers.append(broker)
+        brokers.extend(network.brokers.values())
         return network.start()
 
     yield make
@@ -80,14 +72,14 @@ def make_network(request, tmp_path_factory):
 @pytest.fixture
 def make_broker(request, tmp_path):
     """Brokers for one test."""
-    with brokers_in(tmp_path, request.node, compatibility_of(request.node)) as make:
+    with brokers_in(tmp_path, request.node) as make:
         yield make
 
 
 @pytest.fixture(scope="module")
 def make_shared_broker(request, tmp_path_factory):
     """Brokers for all tests of a file. Each test uses names of its own there."""
-    with brokers_in(tmp_path_factory.mktemp("shared"), request.node, compatibility_of(request.node)) as make:
+    with brokers_in(tmp_path_factory.mktemp("shared"), request.node) as make:
         yield make
 
 

@@ -105,8 +105,8 @@ def test_a_cluster_through_its_life(release):
     unusual = "--set-json image.tag=20270103 --set-string 'passwordSecret=123,cluster.config=# min_voters = 3'"
     rendered = release.must(f"{TEMPLATE} {unusual}")
     assert [it for it in ('"postroad:20270103"', 'secretName: "123"', "min_voters = 2") if it not in rendered] == []
-    for earlier in ("", "0.5", "latest"):
-        release.must(f"{TEMPLATE} --set-string compatibility={earlier},replicas=3,team=shop,image.pullPolicy=Always")
+    for value in ("", "0.5", "0.7", "latest"):
+        assert "compatibility" not in release.must(f"{TEMPLATE} --set-string compatibility={value},replicas=3")
 
     with release.traffic():
         release.must(*blocks("Change the configuration"))

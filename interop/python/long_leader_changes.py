@@ -13,17 +13,13 @@ from test_generated_maintenance import LOGIN, await_leader, start_members
 
 
 @pytest.mark.parametrize(
-    ("compatibility", "work", "outcome", "depths"),
-    [
-        ("0.7", "sends", "committed", [1, 1]),
-        ("0.7", "receives", "rolled back", [1, 0]),
-        ("0.6", "listens", "committed", [1, 1]),
-    ],
+    ("work", "outcome", "depths"),
+    [("sends", "committed", [1, 1]), ("receives", "rolled back", [1, 0]), ("listens", "rolled back", [1, 0])],
 )
-def test_a_branch_is_resent_to_the_next_leader(make_broker, tmp_path, compatibility, work, outcome, depths):
+def test_a_branch_is_resent_to_the_next_leader(make_broker, tmp_path, work, outcome, depths):
     ports = free_ports(3)
     configs = map(listener, ports)
-    cluster = Cluster(lambda arguments: make_broker(next(configs), arguments, broker=f'compatibility = "{compatibility}"'))
+    cluster = Cluster(lambda arguments: make_broker(next(configs), arguments))
     leader, (successor, _) = cluster.leader(), cluster.followers()
     leader.queues("in", "out", "idle")
     leader.connect().sender("in").send("pay", durable=True)

@@ -1,4 +1,4 @@
-"""A line of three brokers is upgraded one by one while clients send and receive. `ci --long` runs this with each release in
+"""A line of three brokers is upgraded one by one while clients send and receive. `ci --long` runs this with release 0.7 in
 `POSTROAD_BEFORE`.
 
 Producers send each number once, and note whether it was confirmed. Consumers come back when their broker is there again. Nothing that was
@@ -10,10 +10,8 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from harness import eventually
-from harness.broker import BEFORE, BEFORE_DEFAULT, BEFORE_VERSION, BINARY
+from harness.broker import BEFORE, BINARY
 from harness.client import Client, Refused
-
-pytestmark = pytest.mark.compatibility("unset")
 
 BATCH = 20
 # Messages that each stream carries between two steps, and that its producer may be ahead.
@@ -77,13 +75,11 @@ def streams_between(here, there):
     there.drop_clients()
     eventually(lambda: any(entry["name"] == f"news/{name}" for entry in here.api.must("GET", "network", "demand")["items"]))
     here.join("events", f"joined@{name}")
-    # Release 0.2 stores every message with the same duplicate id.
-    inert = {"properties": {"_AMQ_DUPL_ID": "same"}} if BEFORE_VERSION == "0.2" else {}
     return [
         news,
         Stream(here, there, f"addressed@{name}", "addressed"),
         Stream(here, there, "events", "joined"),
-        Stream(here, there, f"work-{name}", f"work-{name}", inert),
+        Stream(here, there, f"work-{name}", f"work-{name}"),
         Stream(here, there, f"grouped-{name}", f"grouped-{name}", {"group_id": "g"}),
     ]
 
@@ -97,10 +93,6 @@ def missing(streams):
     return {stream.address: sorted(numbers)[:5] for stream in streams if (numbers := stream.confirmed - stream.got)}
 
 
-def lacks(broker, link):
-    return (broker.show("links", link).get("neighbour") or {}).get("lacks", [])
-
-
 @pytest.mark.parametrize("order", ["ABC", "BCA"])
 def test_a_line_of_brokers_is_upgraded_under_load_and_loses_nothing(order, make_broker):
     brokers = {name: make_broker(name=name, start=False) for name in "ABC"}
@@ -109,10 +101,8 @@ def test_a_line_of_brokers_is_upgraded_under_load_and_loses_nothing(order, make_
         broker.start()
     a, b, c = brokers.values()
     for here, there in [(a, c), (c, a)]:
-        # In 0.2, `include` names only what this end sends.
-        ends = [there] if BEFORE_VERSION == "0.2" else [here, there]
         patterns = [("queue", "work-{}"), ("queue", "grouped-{}"), ("topic", "news/{}")]
-        here.link(b, include=[{"kind": kind, "match": match.format(end.name)} for kind, match in patterns for end in ends])
+        here.link(b, include=[{"kind": kind, "match": match.format(end.name)} for kind, match in patterns for end in (here, there)])
     streams = streams_between(a, c) + streams_between(c, a)
     with ThreadPoolExecutor(2 * len(streams)) as pool:
         producers = [pool.submit(stream.produce) for stream in streams]
@@ -122,10 +112,8 @@ def test_a_line_of_brokers_is_upgraded_under_load_and_loses_nothing(order, make_
             for upgraded in map(brokers.get, order):
                 assert upgraded.stop() == 0
                 upgraded.program = BINARY
-                assert upgraded.start().api.must("GET", "status")["compatibility"] == BEFORE_DEFAULT
+                upgraded.start()
                 await_progress(streams)
-                if upgraded is a and b.program != BINARY and BEFORE_VERSION == "0.2":
-                    eventually(lambda: "network-wide subscriptions and retained publications" in lacks(a, "B"))
             for stream in streams:
                 stream.enough.set()
             for producer in producers:
@@ -139,7 +127,6 @@ def test_a_line_of_brokers_is_upgraded_under_load_and_loses_nothing(order, make_
             consumer.result()
     assert {stream.address: stream.doubled for stream in streams if stream.doubled} == {}
     assert [broker.depth("DLQ", "queues") for broker in brokers.values()] == [0, 0, 0]
-    eventually(lambda: lacks(a, "B"), [])
 
 
 def test_a_subscription_of_the_network_gets_the_publications_of_an_old_neighbour(make_broker):

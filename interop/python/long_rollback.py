@@ -1,4 +1,4 @@
-"""From the release in `POSTROAD_BEFORE` to this build and back, under load: nothing is lost, and no backup is restored."""
+"""From release 0.7 in `POSTROAD_BEFORE` to this build and back, under load: nothing is lost, and no backup is restored."""
 
 import contextlib
 import signal
@@ -6,11 +6,9 @@ import signal
 import pytest
 
 from harness import Cluster, eventually, freeze, proves
-from harness.broker import BEFORE, BEFORE_VERSION, BINARY
+from harness.broker import BEFORE, BINARY
 from harness.cluster import FAILOVER_S
 from test_cluster_upgrade import Producer
-
-pytestmark = pytest.mark.compatibility("unset")
 
 QUEUE = '[[queue]]\nname = "q"\npublisher_dedupe = "message-id"\n'
 
@@ -39,30 +37,22 @@ def load(*brokers):
         producer.join()
 
 
-def there_and_back(brokers, producer, how, settle):
-    """Returns the number of messages that were confirmed before the rollback."""
-    for program in (BINARY, BEFORE):
-        for broker in brokers:
-            producer.await_more()
-            # `restart` would close the producer's socket from this thread.
-            getattr(broker, how)()
-            broker.program = program
-            broker.start()
-            settle(broker)
-        if program == BINARY:
-            # Release 0.4 also reads the data of 0.5, until a feature raises the level.
-            assert {broker.api.must("GET", "status")["oldest_release"] for broker in brokers} == {min(BEFORE_VERSION, "0.4")}
-            before_rollback = producer.confirmed
-    return before_rollback
+def replace_binary(brokers, program, producer, how="stop", settle=lambda _: None):
+    """Restarts one broker after the other with this binary."""
+    for broker in brokers:
+        producer.await_more()
+        # `restart` would close the producer's socket from this thread.
+        getattr(broker, how)()
+        broker.program = program
+        broker.start()
+        settle(broker)
 
 
-def assert_all_arrive(broker, producer, ordered=None):
+def assert_all_arrive(broker, producer):
     """The message that was in flight at the end may be stored without its confirmation."""
     receiver = broker.connect().receiver("q")
     numbers = [int(body.strip()) for body in receiver.accept(producer.confirmed)]
-    assert sorted(numbers) == list(range(producer.confirmed))
-    ordered = producer.confirmed if ordered is None else ordered
-    assert [number for number in numbers if number < ordered] == list(range(ordered))
+    assert numbers == list(range(producer.confirmed))
     assert [int(message.body.strip()) for message in receiver.drain()] in ([], [producer.confirmed])
 
 
@@ -70,20 +60,20 @@ def assert_all_arrive(broker, producer, ordered=None):
 def test_a_single_broker(make_old, how):
     broker = make_old()
     with load(broker) as producer:
-        there_and_back([broker], producer, how, lambda _: None)
+        for program in (BINARY, BEFORE):
+            replace_binary([broker], program, producer, how)
     assert_all_arrive(broker, producer)
     proves("CFG-11")
 
 
 @pytest.mark.parametrize("how", ["stop", "kill"])
-def test_two_linked_brokers(make_old, how):
+def test_two_linked_brokers_are_upgraded(make_old, how):
     a, b = make_old(name="A"), make_old(name="B")
     a.link(b, static=[{"kind": "queue", "match": "q"}], prefetch=10_000)
     with load(a) as producer:
-        before_rollback = there_and_back([a, b], producer, how, lambda _: eventually(lambda: a.link_state("B"), "running"))
+        replace_binary([a, b], BINARY, producer, how, lambda _: eventually(lambda: a.link_state("B"), "running"))
     eventually(lambda: b.depth("q", "queues") >= producer.confirmed)
-    # Releases before 0.5 can send a new message ahead of the backlog when they start.
-    assert_all_arrive(b, producer, None if BEFORE_VERSION >= "0.5" else before_rollback)
+    assert_all_arrive(b, producer)
 
 
 def test_a_backlog_keeps_its_order_on_a_static_route_while_the_sender_crashes(make_broker):
@@ -104,24 +94,54 @@ def test_a_backlog_keeps_its_order_on_a_static_route_while_the_sender_crashes(ma
     assert_all_arrive(b, producer)
 
 
-def test_a_cluster(make_old):
+@pytest.mark.parametrize("how", ["stop", "kill"])
+def test_a_cluster_is_rolled_back_before_its_last_member_is_upgraded(make_old, how):
     c = Cluster(make_old)
+    upgraded, last = c.followers(), c.leader()
+
+    def settle(member):
+        eventually(lambda: c.shown(member).get("reached"), True, FAILOVER_S)
+
+    def let_lead(member):
+        eventually(lambda: member.api.call("POST", "members", c.shown(member).get("member"), "lead").status, 200, FAILOVER_S)
+        producer.await_more()
+
     with load(*c.members) as producer:
-        there_and_back(c.members, producer, "stop", lambda member: eventually(lambda: c.shown(member).get("reached"), True, FAILOVER_S))
+        replace_binary(upgraded, BINARY, producer, how, settle)
+        # Release 0.7 must read what a leader of this build has written.
+        let_lead(upgraded[0])
+        replace_binary(upgraded, BEFORE, producer, how, settle)
+        let_lead(last)
     c.await_whole()
     assert not any(member["differs"] for member in c.listed())
     assert_all_arrive(c.leader(), producer)
 
 
-if BEFORE_VERSION == "0.4":
+def test_each_member_catches_up_from_the_journal_of_the_other_release(make_broker):
+    def make_member(words):
+        member = make_broker(QUEUE, words, start=False)
+        member.program = BEFORE
+        return member.start()
 
-    def test_a_leader_of_0_4_has_the_compatibility_that_the_founder_only_remembered(make_broker, make_old):
-        founder = make_broker(QUEUE, broker='compatibility = "0.4"')
-        founder.configure(QUEUE)
-        founder.restart("stop")
-        c = Cluster(make_old, [founder])
-        for old in c.members[1:]:
-            c.hand_over(old)
-            assert old.api.must("GET", "status")["compatibility"] == "0.4"
-            c.hand_over(founder)
-            founder.api.must("POST", "config", "reload")
+    c = Cluster(make_member)
+    c.leader().queues("bulk")
+    first, second, _ = c.members
+    steps = [(first, BINARY), (second, BINARY), (first, BEFORE), (second, BEFORE)]
+    with load(*c.members) as producer:
+        for member, program in steps:
+            assert member.cli("member", "can-stop", member.api.root, "--wait", "50s").returncode == 0
+            assert member.stop() == 0
+            producer.await_more()
+            if member is first:
+                if program == BEFORE:
+                    eventually(lambda: second.api.call("POST", "members", c.shown(second).get("member"), "lead").status, 200, FAILOVER_S)
+                    eventually(c.leader, second, FAILOVER_S)
+                # More than a leader has in memory.
+                sender = c.leader().connect().sender("bulk")
+                for _ in range(70):
+                    sender.send(bytes(1 << 20), durable=True)
+            member.program = program
+            member.start()
+    c.hand_over(first)
+    assert c.leader().depth("bulk", "queues") == 140
+    assert_all_arrive(c.leader(), producer)

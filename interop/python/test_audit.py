@@ -66,13 +66,6 @@ def test_a_resource_has_one_spelling(make_site):
     assert [it["resource"] for it in records(site, "audit.jsonl")[4:]] == ["links/far"] * 2
 
 
-@pytest.mark.compatibility("0.4")
-def test_a_resource_is_the_path_of_its_request_below_0_5(make_site):
-    site = make_site(broker="activemq_tools = true")
-    use_a_queue_by_every_interface(site)
-    assert [it["resource"] for it in records(site, "audit.jsonl")] == ["queues//q", "dead-letters", "queues/q/purge", "queue://q"]
-
-
 def test_the_commands_of_a_cluster_are_recorded(make_site):
     cluster = Cluster(make_site)
     leader = cluster.leader()

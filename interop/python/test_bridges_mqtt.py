@@ -266,8 +266,6 @@ LOCAL_TOPIC = '[[topic]]\nname = "t/local"\nscope = "broker"\n'
         {"config_of_a": LOCAL_TOPIC},
         {"config_of_b": LOCAL_TOPIC},
         {"config_of_b": '[[channel]]\nname = "t/local"\ncan_send = true\n'},
-        # From 0.5 on, links feed a channel without interest settings.
-        pytest.param({"config_of_b": '[[channel]]\nname = "t/local"\n'}, marks=pytest.mark.compatibility("0.4")),
     ],
 )
 def test_a_bridge_fetches_the_publications_of_its_network_that_no_link_carries(make_broker, make_mosquitto, obstacle):

@@ -246,7 +246,6 @@ def test_a_cluster_recognises_a_password_and_keeps_its_alarm_across_a_failover(m
 
 def test_a_password_works_with_and_without_its_line_end(make_broker, monkeypatch):
     monkeypatch.setenv("SECRET", "word\n")
-    # A broker of release 0.4 has the line end in its password, as this user has.
     far = make_broker(
         '[[user]]\nname = "app"\npassword_env = "SECRET"\n[[user]]\nname = "A"\npassword = "word\\n"\nlink = true', name="far"
     )
@@ -265,16 +264,3 @@ def test_fetched_messages_are_persistent_unless_their_queue_is_not(make_broker, 
     define(near, far.url, fetch=[{"from": "q"}])
     eventually(lambda: far.depth("q", "queues"), 0)
     assert near.restart().depth("q", "queues") == kept
-
-
-@pytest.mark.compatibility("0.4")
-def test_upgrade_check_names_the_differences_from_0_4(broker):
-    broker.stop()
-    report = json.loads(broker.cli("upgrade", "check", str(broker.data), "--json").stdout)
-    assert [it["name"] for it in report["immediate"]] == [
-        "redelivery-flag",
-        "subscription-delete",
-        "changes-refuse",
-        "orderly-stop",
-        "config-diff",
-    ]

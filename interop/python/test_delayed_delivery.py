@@ -7,6 +7,7 @@ import pytest
 from proton import timestamp
 
 from harness import Refused, eventually, proves, ulong
+from harness.sites import YEAR_2100
 
 DELAY = "x-opt-delivery-delay"
 TIME = "x-opt-delivery-time"
@@ -106,17 +107,18 @@ def test_subscriptions_of_the_due_time_get_it(broker):
     assert broker.depth("c") == 0
 
 
-@pytest.mark.compatibility("0.3")
-def test_life_counts_from_sending(broker):
+def test_life_counts_from_sending_or_from_the_end_of_a_delay(broker):
     broker.queues("expired")
     broker.queues("q", expiry_queue="expired")
     sender = broker.connect().sender("q", capability="queue")
-    sender.send("short", ttl=0.2, annotations={DELAY: HOUR_MS})
+    sender.send("delayed", ttl=0.1, annotations={DELAY: HOUR_MS})
+    sender.send("short", ttl=0.2, annotations={"x-opt-delivery-time": YEAR_2100})
     sender.send("long", ttl=60, annotations={DELAY: 400})
     eventually(lambda: broker.depth("expired", "queues"), 1)
     assert broker.connect().receiver("q").accept(1) == ["long"]
     letter = broker.connect().receiver("expired", browse=True).drain()[0]
     assert (letter.body, str(letter.annotations["x-opt-postroad-dl-reason"])) == ("short", "EXPIRED")
+    assert broker.show("queues", "q")["scheduled"] == 1
     proves("QU-9")
 
 

@@ -1,4 +1,4 @@
-"""`postroad dev`: the newest compatibility, free ports, a temporary directory, and addresses for a test fixture."""
+"""`postroad dev`: free ports, a temporary directory, and addresses for a test fixture."""
 
 import contextlib
 import json
@@ -13,8 +13,6 @@ import pytest
 from harness import Client
 from harness.broker import BINARY
 from harness.rest import Rest
-
-NEWEST = "0.7"
 
 
 @contextlib.contextmanager
@@ -39,11 +37,11 @@ def status(announced):
 @pytest.mark.parametrize("stop", [signal.SIGTERM, signal.SIGINT])
 def test_two_temporary_brokers_are_ready_when_announced_and_leave_nothing(stop, tmp_path):
     with dev(tmp_path, "--temp", "--free-ports") as (process, first), dev(tmp_path, "--temp", "--free-ports") as (_, second):
-        assert set(first) == {"name", "compatibility", "data_dir", "amqp", "mqtt", "openwire", "http"}
+        assert set(first) - {"compatibility"} == {"name", "data_dir", "amqp", "mqtt", "openwire", "http"}
         with Client(port(first["amqp"])) as client:
             client.sender("jobs").send("one", durable=True)
         assert (status(first)["messages_in_total"], status(second)["messages_in_total"]) == (1, 0)
-        assert (status(first)["name"], status(first)["compatibility"], first["compatibility"]) == (first["name"], NEWEST, NEWEST)
+        assert status(first)["name"] == first["name"]
         assert sorted(tmp_path.iterdir()) == sorted(pathlib.Path(it["data_dir"]) for it in (first, second))
         process.send_signal(stop)
         assert (process.wait(60), process.stdout.read()) == (0, b"")
@@ -51,8 +49,8 @@ def test_two_temporary_brokers_are_ready_when_announced_and_leave_nothing(stop, 
 
 
 def test_the_data_stays_without_temp_and_the_variables_of_serve_do_not_apply(tmp_path):
-    with dev(tmp_path, "--free-ports", POSTROAD_CONFIG="missing.toml", POSTROAD_COMPATIBILITY="0.3") as (_, announced):
-        assert (announced["data_dir"], status(announced)["compatibility"]) == ("data", NEWEST)
+    with dev(tmp_path, "--free-ports", POSTROAD_CONFIG="missing.toml") as (_, announced):
+        assert announced["data_dir"] == "data"
         with Client(port(announced["amqp"])) as client:
             client.sender("jobs").send("kept", durable=True)
     with dev(tmp_path, "--listen", "amqp://127.0.0.1:0") as (_, announced), Client(port(announced["amqp"])) as client:
@@ -60,10 +58,10 @@ def test_the_data_stays_without_temp_and_the_variables_of_serve_do_not_apply(tmp
         assert "http" not in announced
 
 
-def test_a_preset_a_name_and_an_older_value(tmp_path):
-    with dev(tmp_path, "--temp", "--free-ports", "--preset", "activemq", "--name", "b", "--compatibility", "0.5") as (_, announced):
+def test_a_preset_and_a_name(tmp_path):
+    with dev(tmp_path, "--temp", "--free-ports", "--preset", "activemq", "--name", "b") as (_, announced):
         assert "stomp" in announced
-        assert (status(announced)["name"], status(announced)["compatibility"], announced["compatibility"]) == ("b", "0.5", "0.5")
+        assert status(announced)["name"] == "b"
 
 
 @pytest.mark.parametrize(("arguments", "code"), [

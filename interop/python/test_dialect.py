@@ -60,16 +60,6 @@ def test_refused_names_and_headers(shared):
             shared.connect().receiver(address)
 
 
-@pytest.mark.compatibility("0.3")
-def test_a_linked_broker_without_rules_for_virtual_topics_warns_once(make_broker):
-    broker = in_dialect(make_broker, auto_create=True)
-    for name in "xyz":
-        if name == "y":
-            broker.link(make_broker(name="B"))
-        Program(broker).subscribe(f"/queue/Consumer.{name}.VirtualTopic.t")
-    eventually(lambda: re.findall(r"no rules for virtual topics.*Consumer\.(.)", broker.tail()), ["y"])
-
-
 def test_the_log_names_the_missing_dialect(plain):
     Program(plain).subscribe("/queue/Consumer.A.VirtualTopic.X")
     plain.connect().sender("one,two")

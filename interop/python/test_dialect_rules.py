@@ -227,19 +227,6 @@ def test_jms_reply_to_replaces_reply_to_and_needs_a_name(broker):
     assert "JMSReplyTo" in program.refusal("SEND", destination="/queue/replaced", JMSReplyTo="")
 
 
-def test_floats_and_the_tools_reply_to_are_unchanged_at_0_4(make_broker):
-    broker = in_dialect(make_broker, auto_create=True, broker='activemq_tools = true\ncompatibility = "0.4"')
-    program = Program(broker)
-    program.subscribe("/queue/old")
-    broker.connect().sender("queue://old").send({"f": float32(0.1)}, properties={"p": float32(0.1)})
-    frame = program.receive()
-    assert (frame.headers["p"], frame.body) == ("0.10000000149011612", '{"f":0.10000000149011612}')
-    for written, read in {"/topic/x": "/queue//topic/x", "queue:///x": "/queue//x", "topic://x": "/topic/x"}.items():
-        Tools(broker.http_port).send("old", "x", f"type=queue&JMSReplyTo={written}")
-        assert program.receive().headers["reply-to"] == read
-    assert Tools(broker.http_port).http("POST", "/api/message/old?type=queue&JMSReplyTo=", b"x").json()["code"] == "BAD_ADDRESS"
-
-
 @pytest.mark.parametrize("protocol", ["amqp", "stomp"])
 def test_a_name_without_a_prefix_is_a_queue_beside_a_topic(broker, protocol):
     name, program = f"bare-{protocol}", Program(broker)

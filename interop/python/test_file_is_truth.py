@@ -1,11 +1,9 @@
 """The file decides: `config reload --sync`, `changes = "refuse"`, rollouts in a cluster, and when the record level rises."""
 
-import pathlib
 import tomllib
 
-import pytest
 
-from harness import Cluster, Refused, eventually, proves, sites
+from harness import Cluster, Refused, eventually, proves
 from harness.cluster import FAILOVER_S
 from test_config_drift import KINDS, SAME, Site
 
@@ -170,42 +168,6 @@ def test_diff_and_export_follow_the_replication_of_a_cluster(make_broker):
     assert [it["setting"] for it in changes] == ["cluster.on_standby_loss", "cluster.replication"]
     leader.api.must("POST", "config", "reload")
     assert tomllib.loads(leader.cli("config", "export").stdout)["cluster"] == {"replication": "sync", "on_standby_loss": "alarm"}
-
-
-def raise_compatibility(broker):
-    broker.configure(broker='compatibility = "0.4"')
-    broker.restart()
-
-
-USES_OF_LEVEL_3 = {
-    "compatibility": raise_compatibility,
-    "reload": lambda broker: broker.api.must("POST", "config", "reload"),
-    "setting": lambda broker: broker.queues("closed", put=False),
-    "template": lambda broker: broker.api.must("PUT", "templates", "t", body={"max_bytes": "1MiB"}),
-    "selector": lambda broker: broker.connect("reader").receiver(
-        "news", capability="topic", name="s", durable=True, selector="JMSDestination = 'topic://news'"),
-}
-
-
-@pytest.mark.compatibility("unset")
-@pytest.mark.parametrize("use", USES_OF_LEVEL_3)
-def test_the_record_level_rises_only_when_something_needs_it(make_broker, use):
-    def oldest():
-        return broker.api.must("GET", "status")["oldest_release"]
-
-    broker = make_broker(name="B", start=False)
-    sites.unpack(pathlib.Path(__file__).parent / "releases/6809fde4/b-stopped.tar.gz", broker.folder)
-    broker.start().queues("plain")
-    broker.connect().sender("plain").send("x", durable=True)
-    broker.restart().configure('[[policy]]\nqueue = "plain"\nmax_delivery_attempts = 3')
-    assert broker.api.must("POST", "config", "reload", query="?dry_run=true")["refused"] == []
-    assert oldest() == "0.3"
-    USES_OF_LEVEL_3[use](broker)
-    assert oldest() == "0.4"
-    broker.configure()
-    broker.restart()
-    assert oldest() == "0.4"
-    proves("CFG-11")
 
 
 def test_sync_deletes_users_but_nothing_that_the_caller_is_denied(make_broker):

@@ -31,15 +31,14 @@ def test_a_header_without_effect_is_in_the_log(shared, row):
     proves("STOMP-13")
 
 
-@pytest.mark.parametrize("requeues", [False, pytest.param(True, marks=pytest.mark.compatibility("0.3"))])
-def test_values_without_effect_are_in_the_log_for_each_kind_of_frame(make_broker, requeues):
+def test_values_without_effect_are_in_the_log_for_each_kind_of_frame(make_broker):
     broker = in_dialect(make_broker, auto_create=True)
     program = Program(broker, **{"client-id": "frames"})
     program.subscribe("/queue/frames", ack="client", **{"subscription-type": "ANYCAST", "auto-delete": "False"})
     program.send("/queue/frames", "x", expiration="0", expires="0", JMSXGroupSeq="-1")
     program.do("NACK", id=program.receive().headers["ack"], requeue="no")
     program.send("/queue/frames", "y")
-    assert program.take(1) == ["x" if requeues else "y"]
+    assert program.take(1) == ["y"]
     names = ("requeue", "expiration", "expires", "JMSXGroupSeq", "subscription-type", "auto-delete", "heart-beat")
     eventually(lambda: [warnings(broker, "frames", name) for name in names], [1, 1, 0, 0, 0, 0, 0])
 

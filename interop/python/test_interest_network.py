@@ -162,9 +162,8 @@ def test_neighbours_hear_at_once_of_a_switch(star, channel):
     proves("joins:I15", "INT-5")
 
 
-@pytest.mark.parametrize("compatibility", ["0.4", "latest"])
-def test_one_switch_feeds_all_who_want_events(make_network, channel, compatibility):
-    star = make_network(["L" + name for name in NAMES], broker='compatibility = "0.4"' if compatibility == "0.4" else "")
+def test_one_switch_feeds_all_who_want_events(make_network, channel):
+    star = make_network(["L" + name for name in NAMES])
     for name in NAMES:
         star[name].channels(channel, can_receive=name in "PQS")
         if name in "PQR":
@@ -213,8 +212,7 @@ def test_a_neighbour_may_get_what_was_stored_before(star, channel):
     assert star["R"].depth(channel) == 15
 
 
-@pytest.mark.parametrize("shared_events", [1, pytest.param(0, marks=pytest.mark.compatibility("0.4"))])
-def test_rules_switch_channels_on_by_their_names(make_broker, shared_events):
+def test_rules_switch_channels_on_by_their_names(make_broker):
     rules = "[interest]\nrules = [{ channels = \"news/#\", can_send = true, can_receive = true }]\n"
     munich, rome = make_broker(rules, name="munich"), make_broker(rules, name="rome")
     munich.link(rome)
@@ -227,8 +225,8 @@ def test_rules_switch_channels_on_by_their_names(make_broker, shared_events):
     for name in ("other", "news/eu"):
         munich.connect().sender(name, capability="topic").send("event", durable=True)
     await_idle(munich, rome)
-    # From 0.5 on, channels without interest settings share a plain topic (INT-18).
-    assert rome.depths("news/eu", "other") == [1, shared_events]
+    # Channels without interest settings share a plain topic (INT-18).
+    assert rome.depths("news/eu", "other") == [1, 1]
     # Rules change in a running broker.
     munich.configure(rules.replace("news/#", "other"))
     assert munich.cli("config", "reload").returncode == 0

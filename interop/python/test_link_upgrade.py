@@ -1,13 +1,11 @@
-"""Linked brokers are upgraded one by one. `POSTROAD_BEFORE` names the program of an earlier release, with which they begin."""
+"""Linked brokers are upgraded one by one. `POSTROAD_BEFORE` names the binary of release 0.7, with which they begin."""
 
 import contextlib
 
 import pytest
 
-from harness import Refused, await_idle, eventually
-from harness.broker import BEFORE, BEFORE_VERSION, BINARY
-
-pytestmark = pytest.mark.compatibility("unset")
+from harness import Refused, eventually
+from harness.broker import BEFORE, BINARY
 
 
 def is_wanted(broker, name):
@@ -61,7 +59,7 @@ def test_a_line_of_brokers_carries_everything_both_ways_at_each_step(order, make
     assert [broker.depth("DLQ", "queues") for broker in brokers.values()] == [0, 0, 0]
 
 
-def test_an_advertised_queue_is_found_through_an_earlier_release_and_does_not_disturb_it(make_broker):
+def test_an_advertised_queue_is_found_through_an_earlier_release(make_broker):
     host, user = make_broker(name="H"), make_broker(name="U", broker="use_advertised = true")
     between = make_broker(name="B", start=False)
     between.program = BEFORE
@@ -89,39 +87,35 @@ def test_an_advertised_queue_is_found_through_an_earlier_release_and_does_not_di
     assert "ERROR" not in between.tail()
 
 
-# Release 0.2 has no dialect, so its AMQP consumers have no virtual topics.
-if BEFORE_VERSION != "0.2":
+@pytest.mark.parametrize("order", ["ABC", "CBA"])
+def test_a_virtual_topic_delivers_once_at_each_step_and_after_its_consumer_has_moved(order, make_broker):
+    queue = "Consumer.audit.VirtualTopic.orders"
+    brokers = {name: make_broker(name=name, start=False, auto_create=True) for name in "ABC"}
+    for broker in brokers.values():
+        broker.config.write_text(broker.config.read_text().replace('"amqp"\n', '"amqp"\ndialect = "activemq"\n'))
+        broker.program = BEFORE
+        broker.start()
+    a, b, c = brokers.values()
+    a.link(b)
+    c.link(b)
 
-    @pytest.mark.parametrize("order", ["ABC", "CBA"])
-    def test_a_virtual_topic_delivers_once_at_each_step_and_after_its_consumer_has_moved(order, make_broker):
-        queue = "Consumer.audit.VirtualTopic.orders"
-        brokers = {name: make_broker(name=name, start=False, auto_create=True) for name in "ABC"}
-        for broker in brokers.values():
-            broker.config.write_text(broker.config.read_text().replace('"amqp"\n', '"amqp"\ndialect = "activemq"\n'))
-            broker.program = BEFORE
-            broker.start()
-        a, b, c = brokers.values()
-        a.link(b)
-        c.link(b)
+    def check(step, home):
+        receiver = home.connect().receiver(queue, capability="queue")
+        eventually(lambda: all(is_wanted(broker, queue) for broker in brokers.values() if broker is not home))
+        sent = [f"{step} at {name}" for name in brokers]
+        for broker, body in zip(brokers.values(), sent, strict=True):
+            broker.connect().sender("VirtualTopic.orders", capability="topic").send(body, durable=True)
+        assert sorted(receiver.accept(3)) == sent
+        eventually(lambda: sum(store["depth"] for it in brokers.values() for store in it.api.must("GET", "queues")["items"]), 0)
+        home.drop_clients()
 
-        def check(step, home):
-            receiver = home.connect().receiver(queue, capability="queue")
-            eventually(lambda: all(is_wanted(broker, queue) for broker in brokers.values() if broker is not home))
-            sent = [f"{step} at {name}" for name in brokers]
-            for broker, body in zip(brokers.values(), sent, strict=True):
-                broker.connect().sender("VirtualTopic.orders", capability="topic").send(body, durable=True)
-            assert sorted(receiver.accept(3)) == sent
-            eventually(lambda: sum(store["depth"] for it in brokers.values() for store in it.api.must("GET", "queues")["items"]), 0)
-            home.drop_clients()
-
-        check("before", c)
-        for upgraded in map(brokers.get, order):
-            upgraded.config.write_text(upgraded.config.read_text() + "\n[[virtual_topic]]\n")
-            upgraded.program = BINARY
-            upgraded.restart("stop")
-            check(f"{upgraded.name} is new", c)
-        check("moved", a)
-        check("back", c)
+    check("before", c)
+    for upgraded in map(brokers.get, order):
+        upgraded.program = BINARY
+        upgraded.restart("stop")
+        check(f"{upgraded.name} is new", c)
+    check("moved", a)
+    check("back", c)
 
 
 def test_a_leaf_works_with_an_old_broker_behind_its_hub(make_broker):
@@ -151,29 +145,3 @@ def test_a_link_connects_with_a_password_that_has_a_line_end(make_broker, monkey
     b = make_broker('[[user]]\nname = "A"\npassword_env = "SECRET"\nlink = true', name="B", start=False)
     (a if earlier == "A" else b).program = BEFORE
     a.start().link(b.start(), auth={"user": "A", "password_env": "SECRET"})
-
-
-# Earlier releases do not balance over advertised queues.
-if BEFORE_VERSION == "0.6":
-
-    def test_an_older_peer_binds_a_join_of_stamped_publications_to_one_advertised_queue(make_broker):
-        entry = make_broker(name="E", compatibility="latest")
-        options = {"broker": "use_advertised = true", "compatibility": "0.6", "start": False}
-        older = {name: make_broker(name=name, auto_create=name == "S", **options) for name in "SRGXY"}
-        for broker in older.values():
-            broker.program = BEFORE
-            broker.start()
-        source, relay, gateway, *hosts = older.values()
-        for host in hosts:
-            host.queues("q", advertise=True, balance={"bind": "message"})
-            gateway.link(host)
-        source.link(relay)
-        relay.link(gateway)
-        entry.link(source)
-        source.connect("reader").receiver("prices", name="prices", capability="topic", durable=True)
-        gateway.api.must("PUT", "aliases", "A", body={"target": "q", "advertise": True})
-        await_idle(entry, *older.values())
-        source.join("prices", "A@G")
-        entry.connect().sender("topic://prices").send_all(range(40), durable=True)
-        eventually(lambda: sum(host.depth("q", "queues") for host in hosts), 40)
-        assert sorted(host.depth("q", "queues") for host in hosts) == [0, 40]

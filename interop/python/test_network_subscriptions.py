@@ -160,10 +160,8 @@ def test_the_members_of_a_group_at_two_sites_share_its_publications(line, qos, e
     assert members[0].is_quiet()
 
 
-@pytest.mark.parametrize(("setting", "wills"), [("", []), ('compatibility = "0.3"', ["lost"])], ids=["latest", "0.3"])
-def test_a_connection_at_another_broker_takes_over_with_the_backlog(make_network, setting, wills):
-    # From 0.4 on, the retained will of the old connection is not published.
-    line = make_network(("AB", "BC"), config=NETWORK_TOPIC, broker=setting)
+def test_a_connection_at_another_broker_takes_over_with_the_backlog(make_network):
+    line = make_network(("AB", "BC"), config=NETWORK_TOPIC)
     will = {"topic": "net/van/state", "payload": "lost", "qos": 1, "retain": True}
     watcher, old = Device(line["A"].mqtt_port), Device(line["A"].mqtt_port, "van", clean=False, expiry=600, will=will)
     old.paho._reconnect_on_failure = False
@@ -173,7 +171,7 @@ def test_a_connection_at_another_broker_takes_over_with_the_backlog(make_network
     await_subscriptions(line, "net/van/orders")
     new = device(line["C"], "van", True)
     old.ended.get(timeout=PATIENCE_S)
-    assert watcher.take(len(wills)) == wills
+    # The retained will of the old connection is not published.
     watcher.subscribe("net/van/state", qos=1)
     watcher.publish("net/van/state", "nothing is retained", qos=1)
     assert watcher.take(1) == ["nothing is retained"]

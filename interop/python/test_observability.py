@@ -7,6 +7,7 @@ import threading
 import pytest
 
 from harness import eventually, proves
+from harness.mqtt import Device
 
 TRACE, PARENT = "5b" * 16, "c3" * 8
 TRACED = {"traceparent": f"00-{TRACE}-{PARENT}-01"}
@@ -176,3 +177,13 @@ def test_an_operator_names_a_client_unless_several_have_that_name(make_broker):
     assert json.loads(broker.cli("client", "show", "billing/eu", "--json").stdout)["name"] == "billing/eu"
     assert broker.cli("client", "close", "billing/eu").returncode == 0
     eventually(names, ["twin", "twin"])
+
+
+def test_of_many_topics_those_with_one_publication_have_no_series(make_broker):
+    broker = make_broker()
+    device = Device(broker.mqtt_port)
+    device.connect()
+    for topic in [f"request/{number}" for number in range(150)] + ["busy"] * 2:
+        device.publish(topic, "x", qos=1)
+    eventually(lambda: broker.metrics().get('postroad_topic_published_total{topic="busy"}'), 2)
+    assert sum(name.startswith("postroad_topic_") for name in broker.metrics()) == 1

@@ -1,6 +1,5 @@
 """A link's `exclude` holds on every connection that its peer opens, and one that is misspelt is reported."""
 
-import json
 
 import pytest
 
@@ -97,24 +96,12 @@ def test_opposite_one_way_links_keep_their_own_filters(pair):
     assert a.connect().receiver("INBOX").accept(1) == ["for A"]
 
 
-@pytest.mark.compatibility("0.4")
 def test_a_misspelt_exclude_is_reported(pair):
     a, b = pair
-    created = a.cli("link", "create", "B", "--address", b.url, "--set", 'exclude=[{"kind":"topic","match":"SECRET.>"}]')
-    assert created.returncode == 0 and "+/$dots/SECRET.>" in created.stderr
+    created = a.cli("link", "create", "B", "--address", b.url, "--set", 'exclude=[{"kind":"topic","match":"$private-stream"}]')
+    assert created.returncode == 0 and "$private-streams" in created.stderr
     a.restart("stop")
     eventually(lambda: [it["code"] for it in a.api.must("GET", "overview")["alarms"]], ["LINK_WARNED"])
-    a.api.must("PATCH", "links", "B", body={"exclude": [{"kind": "topic", "match": "+/$dots/SECRET.>"}]})
+    a.api.must("PATCH", "links", "B", body={"exclude": [{"kind": "topic", "match": "$private-streams"}]})
     assert a.api.must("GET", "status")["links_warned"] == []
     proves("NET-607")
-
-
-@pytest.mark.compatibility("0.4")
-def test_upgrade_check_names_the_links(pair):
-    a, b = pair
-    a.link(b, "to-b", exclude=[{"kind": "queue", "match": "INBOX.#"}])
-    b.link(a, "to-a")
-    a.stop()
-    stopped = json.loads(a.cli("upgrade", "check", str(a.data), "--json").stdout)["stopped"]
-    reasons = {it["name"]: it["reason"] for it in reversed(stopped)}
-    assert "exclude 'INBOX.#'" in reasons["B.to-a"] and "write 'INBOX.>'" in reasons["to-b"]

@@ -33,18 +33,16 @@ def make_site(make_broker):
     return make
 
 
-@pytest.mark.parametrize("has_rule", [True, pytest.param(False, marks=pytest.mark.compatibility("0.3"))])
-def test_a_consumer_directs_a_topic_into_a_queue_only_while_it_may_send_there(make_site, has_rule):
+def test_a_consumer_directs_a_topic_into_a_queue_only_while_it_may_send_there(make_site):
     site = make_site()
     virtual = "Consumer.A.VirtualTopic.X"
     site.queues("PAY", virtual)
     site.let("reads", allow=["receive"])
     with site.dialect_client() as client:
-        for queue in ["PAY"] if has_rule else ["PAY", virtual]:
-            with pytest.raises(Refused, match="lacks the permission 'send'"):
-                client.receiver(f"status::{queue}")
+        with pytest.raises(Refused, match="lacks the permission 'send'"):
+            client.receiver("status::PAY")
         # The rule for virtual topics alone decides what fills its queues, whatever topic a consumer names.
-        by_name = client.receiver(f"status::{virtual}" if has_rule else virtual, credit=1)
+        by_name = client.receiver(f"status::{virtual}", credit=1)
         site.send("topic://status", "not directed")
         site.send("topic://VirtualTopic.X", "named")
         assert by_name.receive().body == "named"
@@ -103,13 +101,6 @@ def test_a_team_neither_redirects_nor_finds_a_queue_that_it_is_denied(make_site)
         assert site.app.call("PATCH", "queues", "pay.mine", body={setting: "pay.secret"}).status == 200
     explained = {name: site.app.call("GET", "explain", query=f"?address={name}").status for name in ("pay.alias", "pay.mine")}
     assert explained == {"pay.alias": 403, "pay.mine": 200}
-
-
-@pytest.mark.compatibility("0.4")
-def test_an_operator_is_warned_of_an_entry_that_misses_below_0_5(make_site):
-    site = make_site()
-    for number, queue in enumerate(("pay.#", "queue://pay", "a,b")):
-        assert "exact name" in str(site.let(f"e{number}", queue=queue, deny=["send"]))
 
 
 def test_an_operator_is_warned_of_an_inherited_session(make_broker):

@@ -5,13 +5,11 @@ import time
 
 import pytest
 
-from harness import Cluster, Coordinator, Refused, eventually, proves
-from harness.broker import BEFORE, BEFORE_VERSION, BINARY
-from harness.cluster import FAILOVER_S
+from harness import Coordinator, Refused, eventually, proves, sites
+from harness.kept import RELEASES
 from harness.rest import Rest
 from harness.stomp import Program
 
-HAS_OLD_RELEASE = BEFORE != BINARY and BEFORE_VERSION in ("0.2", "0.3")
 
 
 def policy(broker, name, query="", **settings):
@@ -260,53 +258,15 @@ def test_a_policy_outlives_the_leader_of_a_cluster(make_cluster):
     assert [shown(cluster.leader(), name, "capacity") for name in ("q.old", "q.new")] == [[(4, "policy p")]] * 2
 
 
-@pytest.mark.compatibility("unset")
 def test_an_upgrade_changes_no_stored_queue_and_a_later_policy_reaches_it(make_broker):
-    queues = '[[queue]]\nname = "filed"\ndead_letter_queue = "dead"\n[[queue]]\nname = "dead"\n'
-    broker = make_broker(f'{queues}[defaults.queue]\nttl = "8h"\ncapacity = 5', auto_create=True, start=False)
-    broker.program = BEFORE
-    broker.start().connect().sender("used").send("x", durable=True)
-    broker.api.must("PATCH", "queues", "filed", body={"ttl": "9h"})
-    names, settings = ("used", "filed", "dead", "DLQ"), ("ttl", "capacity")
-
-    def values():
-        return [[value for value, _ in shown(broker, name, *settings)] for name in names]
-
-    before, broker.program = values(), BINARY
-    broker.restart("stop")
-    assert values() == before
-    policy(broker, "all", queue=">", ttl="7h")
-    assert [shown(broker, name, "ttl") for name in names[:2]] == [[("7h", "policy all")], [("9h", "own")]]
+    """Release 0.3 did not store which values of a queue are its own."""
+    broker, _ = sites.make_sites(make_broker)
+    sites.unpack(RELEASES / "6809fde4/a-killed.tar.gz", broker.folder)
+    broker.start()
+    assert shown(broker, "jobs", "max_delivery_attempts") == [(7, "own")]
+    policy(broker, "all", queue=">", max_delivery_attempts=4)
+    assert [shown(broker, name, "max_delivery_attempts") for name in ("jobs", "once")] == [[(7, "own")], [(4, "policy all")]]
     proves("POL-9")
-
-
-@pytest.mark.compatibility("unset")
-def test_policies_wait_until_every_member_knows_them(make_broker, machines):
-    def make_member(words):
-        member = make_broker("[defaults.queue]\ncapacity = 5", arguments=words, machine=machines.add(), auto_create=True, start=False)
-        member.program = BEFORE
-        return member.start()
-
-    def upgrade(member):
-        assert member.stop() == 0
-        member.program = BINARY
-        member.start()
-        eventually(lambda: cluster.shown(member).get("reached"), True, FAILOVER_S)
-
-    cluster = Cluster(make_member)
-    first, second, third = *cluster.followers(), cluster.leader()
-    upgrade(first)
-    eventually(lambda: first.api.call("POST", "members", cluster.shown(first).get("member"), "lead").status, 200, FAILOVER_S)
-    cluster.leader().queues("q", ttl="1h")
-    cluster.leader().channels("c", ttl="1h")
-    if HAS_OLD_RELEASE:
-        for path, body in ((["policies", "p"], {"queue": ">"}), (["channels", "d"], {"max_bytes": "1MiB"})):
-            assert "upgrade all members" in cluster.leader().api.call("PUT", *path, body=body).message
-    upgrade(second)
-    upgrade(third)
-    eventually(lambda: cluster.leader().api.call("PUT", "policies", "p", body={"queue": ">", "max_priority": 3}).status, 201, FAILOVER_S)
-    cluster.kill_leader()
-    assert [value for value, _ in shown(cluster.leader(), "q", "ttl", "capacity", "max_priority")] == ["1h", 5, 3]
 
 
 def test_only_a_manager_of_the_broker_and_of_the_pattern_changes_a_policy(make_broker):

@@ -16,8 +16,8 @@ def shared(make_shared_broker):
 
 @pytest.mark.parametrize("name", PROBES)
 def test_a_probe(shared, make_broker, name):
-    # From 0.4 on, NACK rejects the message in ActiveMQ's dialect.
-    broker = in_dialect(make_broker, auto_create=True, compatibility="0.3") if name == "stomp_nack" else shared
+    # The manual describes NACK outside ActiveMQ's dialect as the difference from ActiveMQ.
+    broker = make_broker(auto_create=True) if name == "stomp_nack" else shared
     assert run(name, broker, broker.amqp_port) == PROBES[name]["postroad"]
 
 

@@ -7,6 +7,9 @@ import pytest
 from harness import await_idle, eventually
 from harness.line import Line
 
+# The bytes on a link for a publication of 100 bytes that has no order stamp.
+UNSTAMPED_BYTES = 157
+
 
 @pytest.mark.parametrize("small", ["relay", "far"])
 def test_a_publication_that_is_too_large_for_a_link_is_resent_once_and_blocks_nothing(make_broker, small):
@@ -30,25 +33,21 @@ def test_a_publication_that_is_too_large_for_a_link_is_resent_once_and_blocks_no
 
 @pytest.mark.parametrize("role", ["", "leaf = true"], ids=["router", "leaf"])
 def test_order_stamps_add_little_to_the_bytes_of_a_link(make_broker, role):
-    def bytes_at(compatibility):
-        entry = make_broker(name="A", broker=role, compatibility=compatibility)
-        far = make_broker(name="B", compatibility=compatibility)
-        with contextlib.closing(Line(far.amqp_port)) as line:
-            entry.link(far, address=[line.url], compression="off")
-            subscriber = far.connect("app").receiver("prices/#", capability="topic", name="s", durable=True)
-            await_idle(entry, far)
-            line.seen = {"there": bytearray(), "back": bytearray()}
-            bodies = [f"{number:100}" for number in range(300)]
-            entry.connect().sender("topic://prices/gold").send_all(bodies, durable=True)
-            assert subscriber.accept(len(bodies)) == bodies
-            return len(line.seen["there"])
-
-    assert bytes_at("0.7") < 1.1 * bytes_at("0.6")
+    entry, far = make_broker(name="A", broker=role), make_broker(name="B")
+    with contextlib.closing(Line(far.amqp_port)) as line:
+        entry.link(far, address=[line.url], compression="off")
+        subscriber = far.connect("app").receiver("prices/#", capability="topic", name="s", durable=True)
+        await_idle(entry, far)
+        line.seen = {"there": bytearray(), "back": bytearray()}
+        bodies = [f"{number:100}" for number in range(300)]
+        entry.connect().sender("topic://prices/gold").send_all(bodies, durable=True)
+        assert subscriber.accept(len(bodies)) == bodies
+        assert len(line.seen["there"]) / len(bodies) < 1.1 * UNSTAMPED_BYTES
 
 
 @contextlib.contextmanager
 def linked_by_line(make_broker, **channel):
-    entry, far = (make_broker(name=name, compatibility="0.7") for name in "AB")
+    entry, far = (make_broker(name=name) for name in "AB")
     for broker in (entry, far):
         broker.channels("prices/gold", **channel)
     with contextlib.closing(Line(far.amqp_port)) as line:
@@ -89,7 +88,7 @@ def test_the_backlog_of_a_cleared_interest_arrives_before_later_publications(mak
 
 
 def test_the_backlog_of_a_leaf_reaches_a_channel_beyond_its_hub_after_a_change_of_mode_and_kills(make_broker):
-    leaf = make_broker(name="L", broker="leaf = true", compatibility="0.7")
+    leaf = make_broker(name="L", broker="leaf = true")
     with linked_by_line(make_broker) as (hub, far, _), contextlib.closing(Line(hub.amqp_port)) as line:
         leaf.link(hub, address=[line.url])
         subscriber = far.connect("app").receiver("prices/gold", capability="topic", name="s", durable=True)

@@ -1,12 +1,11 @@
 """`--at` and `--network` for users with limited permissions (AU-27). test_teams.py tries every route."""
 
-import os
 import re
 
 import pytest
 
 from harness import Client, eventually, proves
-from harness.broker import BEFORE, BEFORE_VERSION, BINARY, ROOT
+from harness.broker import BEFORE, BINARY, ROOT
 from harness.rest import Rest
 
 ALL = ["send", "receive", "browse", "manage", "view"]
@@ -99,20 +98,17 @@ def test_the_link_limits_a_user_who_has_the_permission(make_broker):
     assert "pay.in" in listed and "hr.in" not in listed
 
 
-def test_an_older_target_gets_only_requests_that_need_no_check(make_broker):
+def test_a_deny_for_browsing_holds_for_a_user_who_may_read_everything(make_broker):
     near, _ = linked(make_broker, far_binary=BEFORE)
     let([near], "read", allow=["view", "browse"])
     assert browse_at_far(near, "pay.in").status == 200
     assert run(near, "queue", "purge", "pay.in", "--all", "--at", "far").returncode == 1
     let([near], "hr", queue="hr.>", deny=["browse"])
-    refused = browse_at_far(near, "hr.in")
-    assert refused.status == 403
-    is_too_old = "POSTROAD_BEFORE" in os.environ and BEFORE_VERSION < "0.5"
-    assert ("runs a release before 0.5" if is_too_old else "lacks the permission") in refused.message
+    assert browse_at_far(near, "hr.in").code == "NOT_AUTHORIZED"
     assert near.api.must("POST", "at", "far", "queues", "hr.in", "purge", body={})["purged"] == 1
 
 
-def test_an_older_target_shows_no_virtual_topic_to_a_user_who_may_not_receive_it(make_broker):
+def test_a_target_shows_no_virtual_topic_to_a_user_who_may_not_receive_it(make_broker):
     queue = "Consumer.A.VirtualTopic.pay"
     near, far = linked(make_broker, far_binary=BEFORE)
     far.queues(queue)
@@ -120,7 +116,7 @@ def test_an_older_target_shows_no_virtual_topic_to_a_user_who_may_not_receive_it
     assert [browse_at_far(near, name).status for name in ("pay.in", queue)] == [200, 403]
 
 
-def test_a_deny_holds_for_a_known_user_of_an_older_broker(make_broker):
+def test_a_deny_holds_for_a_known_user_of_another_broker(make_broker):
     near, far = linked(make_broker, near_binary=BEFORE)
     let([near], "read", allow=["view", "browse"])
     let([far], "hr", queue="hr.>", deny=["browse"])

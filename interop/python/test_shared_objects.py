@@ -129,9 +129,8 @@ def test_the_brokers_default_says_whose_selectors_are(make_broker):
     proves("objects:T22", "SH-14")
 
 
-@pytest.mark.parametrize("kind", ["priority", pytest.param("serial", marks=pytest.mark.compatibility("0.3"))])
-def test_one_consumer_is_served_and_the_next_takes_over(c, kind):
-    c.object("c", "s", type=kind)
+def test_one_consumer_is_served_and_the_next_takes_over(c):
+    c.object("c", "s", type="priority")
     a, b, standby = (attach(c, credit=10) for _ in range(3))
     publish(c, 1, 2, 3, 4)
     assert bodies(a.take(4)) == [1, 2, 3, 4]

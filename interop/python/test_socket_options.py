@@ -179,10 +179,3 @@ def test_a_link_keeps_its_own_timeout(broker, make_broker):
         drop_all_packets(link)
     outlast_idle_timeout(broker, "link")
     assert broker.link_state("B") == "running"
-
-
-def test_compatibility_0_2_keeps_a_vanished_consumer(make_broker):
-    old, new = make_broker(LIMITS, compatibility="0.2"), make_broker(LIMITS)
-    vanished_consumer(old, "kept")
-    outlast_idle_timeout(new, "dropped")
-    assert consumers(old, "kept") == 1

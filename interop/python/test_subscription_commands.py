@@ -72,11 +72,7 @@ def test_create_defines_an_auto_created_channel(make_broker):
 
 def test_a_pattern_matches_in_either_spelling_or_is_refused_with_the_right_one(make_broker):
     config = '[[queue]]\nname = "q0"\n[[subscription]]\nname = "q0"\ntopic = "order.>"\nto = "q0"\n'
-    broker = make_broker()
-    # Patterns are converted only in a file that names the compatibility itself.
-    newest = broker.api.must("GET", "status")["compatibility"]
-    broker.configure(config, broker=f'compatibility = "{newest}"')
-    broker.restart()
+    broker = make_broker(config)
     for queue, pattern in [("q1", "order.#"), ("q2", "order.*.eu"), ("q3", "order.*")]:
         broker.queues(queue)
         for _ in range(2):

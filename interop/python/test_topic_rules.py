@@ -197,24 +197,6 @@ def test_the_first_version_of_commands_has_other_wildcards(broker):
     proves("QC-4", "QC-16")
 
 
-@pytest.mark.parametrize("fields", ['MQPSTopic "a*"', "MQPSTopic a MQPSRegOpts PubOnReqOnly"])
-def test_a_subscriber_that_release_0_4_would_give_too_much_raises_the_level(make_broker, fields):
-    def level_after(fields):
-        client.sender(CONTROL).send(version_one(f"MQPSCommand RegSub {fields} MQPSQName R"), reply_to="ANSWERS")
-        assert b"MQPSCompCode 0" in answer(client)
-        status = broker.api.must("GET", "status")
-        return status["record_level"], status["oldest_release"]
-
-    broker = make_broker()
-    broker.queues("R", "ANSWERS")
-    client = broker.connect()
-    assert level_after("MQPSTopic plain") == (3, "0.4")
-    assert level_after(fields) == (4, "0.5")
-    broker.kill()
-    assert broker.start().api.must("GET", "status")["record_level"] == 4
-    proves("CFG-11")
-
-
 def test_long_patterns_do_not_stall_the_broker_on_a_long_topic(make_broker):
     broker = make_broker()
     broker.queues("R", "ANSWERS")

@@ -1,6 +1,5 @@
 """Publications between linked brokers (topics-and-streams, tables A and G)."""
 
-import pytest
 
 from harness import await_idle, eventually, proves
 from test_topics import CONTROL, DEFAULT, command, parsed
@@ -233,14 +232,3 @@ def test_subscriptions_of_two_brokers_do_not_feed_each_other_for_ever(make_broke
         broker.api.must("PUT", "subscriptions", "s", body={"topic": "t", "to": f"t@{other}"})
     publish(a, 1, topic="t")
     assert a.connect().receiver("DLQ").receive(30).annotations["x-opt-postroad-dl-reason"] == "ROUTE_LOOP"
-
-
-@pytest.mark.compatibility("0.4")
-def test_operators_are_warned_when_a_channel_closes_a_topic_to_linked_brokers(make_broker):
-    a, b = linked(make_broker, "A", "B")
-    subscriber(a, "news")
-    known(b, "news", "A")
-    assert "can_receive" in b.api.must("PUT", "channels", "news", body={})["warnings"][0]
-    assert not b.api.must("PUT", "channels", "own", body={}).get("warnings")
-    subscriber(b, "news")
-    eventually(lambda: "a topic that is a defined channel" in b.tail())

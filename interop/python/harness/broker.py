@@ -15,11 +15,8 @@ from harness.ports import free_ports
 from harness.rest import Rest
 from harness.waiting import eventually
 
-# The binary of an earlier release, for the upgrade tests. Without one they use this build, which defaults to the behaviour of 0.3.
+# The binary of release 0.7, for the upgrade tests. Without one, they upgrade from this build to itself.
 BEFORE = os.environ.get("POSTROAD_BEFORE") or BINARY
-BEFORE_VERSION = os.environ.get("POSTROAD_BEFORE_VERSION", "0.3")
-# Its compatibility without a setting.
-BEFORE_DEFAULT = min(BEFORE_VERSION, "0.3")
 STOP_PATIENCE_S = 30.0
 # Small files: a test writes little, and hundreds of brokers come and go.
 SEGMENT_SIZE = "8MiB"
@@ -28,7 +25,7 @@ SEGMENT_SIZE = "8MiB"
 class Broker:
     """Started with `start`, used through `api` (REST), `connect` (AMQP) and the short names below."""
 
-    def __init__(self, folder, config="", auto_create=False, broker="", name="A", machine=Machine(), compatibility=None):
+    def __init__(self, folder, config="", auto_create=False, broker="", name="A", machine=Machine()):
         self.machine = machine
         self.folder = pathlib.Path(folder)
         self.name = name
@@ -44,8 +41,6 @@ class Broker:
         self.looks = 0
         self.program = BINARY
         self.arguments = []
-        # A version, "latest" or "unset"; None is the launcher's default. A value in the configuration file takes precedence.
-        self.compatibility = compatibility
         self.configure(config, auto_create, broker)
 
     def configure(self, config="", auto_create=False, broker=""):
@@ -70,7 +65,8 @@ class Broker:
         """Start it."""
         serve = [*self.machine.prefix, LAUNCHER, "serve", self.program, self.folder, "--config", self.config, "--data-dir", self.data]
         remote = ["--allow-open-remote"] if self.machine.prefix else []
-        pinned = {"POSTROAD_TEST_COMPATIBILITY": self.compatibility} if self.compatibility else {}
+        # Release 0.7 behaves as this build only with this value. The flag `--compatibility` takes precedence.
+        pinned = {} if self.program == BINARY else {"POSTROAD_COMPATIBILITY": "0.7"}
         self.process = subprocess.Popen([*serve, *remote, *self.arguments], cwd=self.folder, env={**os.environ, **pinned})
 
     def await_ready(self):

@@ -5,7 +5,7 @@ import time
 from proton import Described, Endpoint, symbol
 
 from harness.message import Message, encode
-from harness.waiting import PATIENCE_S
+from harness.waiting import PATIENCE_S, eventually
 
 SELECTOR = symbol("apache.org:selector-filter:string")
 NO_LOCAL = symbol("apache.org:no-local-filter:list")
@@ -221,3 +221,21 @@ class Receiver(_Link):
         raw = self.link.recv(delivery.pending) or b""
         self.link.advance()
         return Message(self.client, delivery, raw)
+
+
+def first_to_receive(**receivers):
+    """The name of the receiver that gets the next message. Each has credit."""
+    def having():
+        for receiver in receivers.values():
+            receiver.client.pump()
+        return [name for name, receiver in receivers.items() if receiver.link.queued]
+
+    eventually(lambda: len(having()), 1)
+    (name,) = having()
+    receivers[name].receive().accept()
+    return name
+
+
+def bodies_up_to(receiver, last):
+    """The bodies of the next messages, up to and including `last`."""
+    return [*iter(lambda: receiver.receive().body, last), last]

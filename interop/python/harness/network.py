@@ -163,3 +163,8 @@ def _toml(value):
     if isinstance(value, bool):
         return str(value).lower()
     return str(value) if isinstance(value, (int, float)) else f'"{value}"'
+
+
+def await_route(broker, queue):
+    """Wait until a queue has exactly one route, which is open."""
+    eventually(lambda: [route["state"] for route in broker.api.must("GET", "network", "routes", queue)["items"]], ["open"])

@@ -22,5 +22,5 @@ def free_ports(count):
 
 
 def await_port(port):
-    """Locks a fixed port, which stored data names, until this process exits. The suites of older releases use the same lock."""
+    """Locks a fixed port, which stored data names, until this process exits."""
     fcntl.lockf(os.open(f"/tmp/postroad-test-ports-{os.getuid()}", os.O_RDWR | os.O_CREAT, 0o600), fcntl.LOCK_EX, 1, port)

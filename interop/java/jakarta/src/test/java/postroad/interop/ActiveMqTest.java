@@ -338,15 +338,6 @@ class ActiveMqTest extends ActiveMqBase {
 
     @Test
     void whatIsNotOfferedIsRefused() throws Exception {
-        // From compatibility 0.4 on, the default rule for virtual topics supports this wildcard.
-        Broker older = Broker.at("0.3", "openwire");
-        try (Connection connection = connectTo(older.openWireAddress())) {
-            Session old = connection.createSession(false, Session.AUTO_ACKNOWLEDGE);
-            var wildcard = new ActiveMQQueue("Consumer.A.VirtualTopic.>");
-            assertTrue(assertThrows(JMSException.class, () -> old.createConsumer(wildcard)).getMessage().contains("NOT_SUPPORTED"));
-        } finally {
-            older.end();
-        }
         Session session = session("");
         var advisory = new ActiveMQTopic("ActiveMQ.Advisory.MasterBroker");
         assertTrue(assertThrows(JMSException.class, () -> session.createConsumer(advisory)).getMessage().contains("NOT_SUPPORTED"));

@@ -57,11 +57,6 @@ final class Broker {
         return new Broker("", "", "", List.of(), change, false);
     }
 
-    /** Starts a broker at an older compatibility value. */
-    static Broker at(String compatibility, String protocol) throws IOException, InterruptedException {
-        return new Broker("A", protocol, "", List.of("--compatibility", compatibility), null, false);
-    }
-
     /** Starts a cluster of three, in which a follower has the listeners. */
     static Broker follower(String name, String protocol, String more) throws IOException, InterruptedException {
         return new Broker(name, protocol, more, List.of(), null, true);
