@@ -4,7 +4,7 @@
   <modelVersion>4.0.0</modelVersion>
   <groupId>postroad</groupId>
   <artifactId>postroad-jms</artifactId>
-  <version>0.7.0</version>
+  <version>0.8.0</version>
   <packaging>pom</packaging>
 
   <licenses>

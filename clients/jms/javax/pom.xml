@@ -4,7 +4,7 @@
   <parent>
     <groupId>postroad</groupId>
     <artifactId>postroad-jms</artifactId>
-    <version>0.7.0</version>
+    <version>0.8.0</version>
   </parent>
   <artifactId>postroad-jms-javax</artifactId>
 

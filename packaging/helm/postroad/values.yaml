@@ -22,7 +22,7 @@ cluster:
   site: ""
   # Members of another site, as HOST:PORT. With these, this release joins that cluster, and never founds one.
   join: []
-  # [cluster] min_voters with three or more replicas. 0 leaves the key out, as release 0.4 requires.
+  # [cluster] min_voters with three or more replicas. 0 leaves the key out.
   minVoters: 2
   # Further keys of the table [cluster].
   config: ""
@@ -50,14 +50,11 @@ listenerConfig: {}
 # "[::]" where pods have IPv6.
 listenAddress: 0.0.0.0
 
-# [broker] compatibility. Set "0.7" for a new installation. Empty: the data directory decides, so that an upgrade changes no behaviour.
-# From "0.4" on, queues have the redelivery backoff of `postroad init`, unless `config` has a table [defaults.queue].
-compatibility: ""
-
 # Further keys of the table [broker].
 brokerConfig: ""
 
 # Further tables of postroad.toml: queues, channels, joins, links, users, traces. A change restarts the pods, and applies once all have restarted.
+# Queues have the redelivery backoff of `postroad init`, unless this has a table [defaults.queue].
 config: ""
 
 # Environment variables of the broker, as in a container's specification. `password_env` in `config` reads a secret from one.

@@ -8,9 +8,6 @@ data:
     [broker]
     name = {{ .Values.brokerName | default .Release.Name | quote }}
     data_dir = "/data/broker"
-    {{- with .Values.compatibility }}
-    compatibility = {{ . | quote }}
-    {{- end }}
     {{- .Values.brokerConfig | nindent 4 }}
 
     [[user]]
@@ -56,7 +53,7 @@ data:
     client_ca = "tls/{{ . }}"
     {{- end }}
     {{- end }}
-    {{- if and (not (has (toString .Values.compatibility) (list "" "0.2" "0.3"))) (not (regexMatch "(?m)^\\s*\\[\\s*defaults\\s*(\\.\\s*queue\\s*)?\\]" .Values.config)) }}
+    {{- if not (regexMatch "(?m)^\\s*\\[\\s*defaults\\s*(\\.\\s*queue\\s*)?\\]" .Values.config) }}
 
     [defaults.queue]
     redelivery_delay = "1s"
