@@ -56,7 +56,9 @@ fn compile_stomp(sources: &Path, output: &Path, lines: &[&str]) -> Result<(), St
     run::must(Command::new("mvn").args(MAVEN).args(["--quiet", "-Pstomp", "compile"]).current_dir(sources))?;
     let options =
         ["-nowarn", "-proc:none", "-cp", "dependency/*", "-sourcepath", STOMP_SOURCES, "-d", "stomp-classes"];
-    run::must(Command::new("javac").args(options).args(files).current_dir(output))
+    run::must(
+        Command::new("javac").arg("-J-XX:TieredStopAtLevel=1").args(options).args(files).current_dir(output),
+    )
 }
 
 /// Runs the classes that have one of these words in their names, or all.

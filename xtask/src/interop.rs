@@ -11,7 +11,7 @@ use crate::workspace::Workspace;
 use crate::{activemq, bench, mqi, run, rust, setup};
 
 /// The suites, named by their folders.
-pub(crate) const SUITES: [&str; 5] = ["python", "node", "console", "go", "java"];
+const SUITES: [&str; 5] = ["python", "node", "console", "go", "java"];
 
 pub(crate) const MAVEN: [&str; 2] = ["--batch-mode", "--no-transfer-progress"];
 
@@ -228,23 +228,26 @@ pub(crate) fn python_environment(folder: &Path, requirements: &Path) -> Result<P
     Ok(python)
 }
 
-/// Installs the packages of the lock file in a folder.
+/// Installs the packages of the lock file in a folder, unless that file is the one of the last installation.
 pub(crate) fn node_modules(folder: &Path) -> Result<(), String> {
+    let (lock, installed) =
+        (folder.join("package-lock.json"), folder.join("node_modules/.installed-lock.json"));
+    let wanted = std::fs::read(&lock).map_err(|e| format!("{}: {e}", lock.display()))?;
+    if std::fs::read(&installed).is_ok_and(|last| last == wanted) {
+        return Ok(());
+    }
     let install = ["ci", "--prefer-offline", "--no-audit", "--no-fund", "--loglevel=error"];
-    run::must(Command::new("npm").args(install).current_dir(folder))
+    run::must(Command::new("npm").args(install).current_dir(folder))?;
+    std::fs::write(&installed, wanted).map_err(|e| format!("{}: {e}", installed.display()))
 }
 
 /// What all suites share.
 pub(crate) struct Suites {
     /// The folder `interop` whose tests run.
     sources: PathBuf,
-    /// Python tests that are left out.
-    deselected: Vec<String>,
     requirements: PathBuf,
     output: PathBuf,
     broker: PathBuf,
-    /// The compatibility of brokers whose tests name none, if not the launcher's default.
-    compatibility: Option<&'static str>,
     /// Each broker is a cluster of three.
     is_cluster: bool,
 }
@@ -258,15 +261,7 @@ impl Suites {
     fn of(workspace: &Workspace, broker: PathBuf) -> Self {
         let (sources, output) = (workspace.root().join("interop"), workspace.output().join("interop"));
         let requirements = sources.join("python").join("requirements.txt");
-        Self {
-            sources,
-            deselected: Vec::new(),
-            requirements,
-            output,
-            broker,
-            compatibility: None,
-            is_cluster: false,
-        }
+        Self { sources, requirements, output, broker, is_cluster: false }
     }
 
     /// The same tests through a follower of a cluster.
@@ -274,14 +269,9 @@ impl Suites {
         Self { is_cluster: true, ..self }
     }
 
-    /// The same broker under the tests of an earlier release, at the compatibility that they expect.
-    pub(crate) fn with_tests_of(
-        self,
-        checkout: &Path,
-        deselected: Vec<String>,
-        compatibility: &'static str,
-    ) -> Self {
-        Self { sources: checkout.join("interop"), deselected, compatibility: Some(compatibility), ..self }
+    /// The same broker under the tests of an earlier release.
+    pub(crate) fn with_tests_of(self, checkout: &Path) -> Self {
+        Self { sources: checkout.join("interop"), ..self }
     }
 
     /// Runs one of [`SUITES`]. `selection` has further arguments of its test runner.
@@ -307,7 +297,6 @@ impl Suites {
     fn command(&self, program: impl AsRef<Path>, folder: &str, arguments: &[&str]) -> Command {
         let mut command = Command::new(program.as_ref());
         command.args(arguments).current_dir(self.sources.join(folder)).env("POSTROAD_BIN", &self.broker);
-        command.envs(self.compatibility.map(|value| ("POSTROAD_TEST_COMPATIBILITY", value)));
         command.envs(self.is_cluster.then_some((crate::on_cluster::SWITCH, "1")));
         command
     }
@@ -330,7 +319,6 @@ impl Suites {
         let workers = (cores * WORKERS_PER_CORE).min(MOST_WORKERS);
         let mut pytest = self.pytest("python")?;
         pytest.arg(format!("--numprocesses={workers}")).args(["--dist=loadfile", "--durations=10"]);
-        pytest.args(self.deselected.iter().map(|test| format!("--deselect={test}")));
         Ok(pytest)
     }
 

@@ -86,7 +86,7 @@ usage: cargo xtask COMMAND
                     `--resume` skips the stages that have passed on the same sources
   ci --checks       only formatting, tidy, linters and licences
   ci --long [--resume]
-                    the stages for a release, each of at most 15 minutes: earlier releases, other brokers, attacks,
+                    the stages for a release, each of at most 15 minutes: the previous release, other brokers, attacks,
                     and the soaks and the simulator at full length
   ci --list         all stages, each with its last result
   ci --only STAGE   one of them

@@ -134,7 +134,8 @@ fn suites(workspace: &Workspace, options: &[&str]) -> Result<Vec<Suite>, String>
 /// Runs the slow tests of the other crates, from the build that all tests share.
 pub(crate) fn unoptimised(workspace: &Workspace, report: &mut Report) -> Result<(), String> {
     let mut test = rust::cargo(workspace);
-    test.args(["test", "--workspace", WITHOUT_JEMALLOC, "--locked", "--no-fail-fast", "--quiet"]);
+    // Without `--tests`, rustdoc would search each crate for examples again.
+    test.args(["test", "--tests", "--workspace", WITHOUT_JEMALLOC, "--locked", "--no-fail-fast", "--quiet"]);
     test.args(OPTIMISED.map(|package| format!("--exclude={package}")));
     test.args(["--", "--skip", LONG_TESTS]).args(filters(workspace)?);
     report.suite("slow tests", Runner::Cargo, &mut test)

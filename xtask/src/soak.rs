@@ -7,10 +7,9 @@ use crate::report::{Report, Runner};
 use crate::rust;
 use crate::workspace::Workspace;
 
-/// What `ci` runs: few rounds, and always the same seeds. An even seed runs at an older compatibility value.
-const IN_CI: [[&str; 5]; 5] = [
+/// What `ci` runs: few rounds, and always the same seeds.
+const IN_CI: [[&str; 5]; 4] = [
     ["kill", "--rounds", "5", "--seed", "1"],
-    ["kill", "--rounds", "5", "--seed", "2"],
     ["links", "--rounds", "20", "--seed", "1"],
     ["mesh", "--rounds", "10", "--seed", "1"],
     ["cluster", "--rounds", "10", "--seed", "1"],
@@ -21,11 +20,11 @@ pub(crate) const LONG: &[(&str, &str)] = &[
     ("soak kill", "kill --rounds 100"),
     ("soak links", "links --rounds 100"),
     ("soak mesh 1/2", "mesh --rounds 400"),
-    ("soak mesh 2/2", "mesh --rounds 400 --compatibility 0.3"),
+    ("soak mesh 2/2", "mesh --rounds 400"),
     ("soak cluster", "cluster --rounds 300"),
 ];
 
-/// `soak kill|links|mesh|cluster [--rounds N] [--seed N] [--compatibility VALUE] [--keep-data] [--release]`: builds the broker and
+/// `soak kill|links|mesh|cluster [--rounds N] [--seed N] [--keep-data] [--release]`: builds the broker and
 /// the program that soaks it, and hands the arguments on to that.
 pub(crate) fn run(workspace: &Workspace, arguments: &[String], report: &mut Report) -> Result<(), String> {
     let release = arguments.iter().any(|argument| argument == "--release");

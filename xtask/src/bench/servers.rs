@@ -275,11 +275,8 @@ impl Postroad {
         let (amqp, http) = (free_port()?, free_port()?);
         let template = &self.template;
         let text = std::fs::read_to_string(template).map_err(|e| format!("{}: {e}", template.display()))?;
-        // Each build runs with the behaviour of its own release: 0.4 for `postroad 0.4.0`.
-        let release = self.version.split([' ', '.']).skip(1).take(2).collect::<Vec<_>>().join(".");
         let text = text
             .replace("[broker]\n", &format!("[broker]\n{keys}"))
-            .replace("\"RELEASE\"", &format!("{release:?}"))
             .replace("\"NAME\"", &format!("{name:?}"))
             .replace("\"DATA\"", &format!("{:?}", data.join("data").display().to_string()))
             .replace("\"AMQP\"", &format!("\"127.0.0.1:{amqp}\""))

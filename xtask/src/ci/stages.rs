@@ -75,7 +75,6 @@ pub(super) fn all() -> Vec<Stage> {
     stages.add("clippy", |workspace, report| rust::clippy(workspace, &[], report));
     stages.add("lint", lint::run);
     stages.add("deny", rust::deny);
-    stages.add("fuzz targets", fuzz::check);
 
     stages.tier = Tier::Test;
     stages.prepare("build", |workspace, _| rust::build(workspace, false).map(drop));
@@ -114,19 +113,16 @@ fn add_long(stages: &mut Stages) {
     stages.prepare("debug build", |workspace, _| rust::build(workspace, false).map(drop));
     // The release build is too long for one stage. The hot paths need its engine, and not its server.
     stages.prepare("release engine", |workspace, _| instructions::build(workspace).map(drop));
+    // Their workspace shares no build with this one, so this compiles the engine and most other crates once more.
+    stages.add("fuzz targets", fuzz::check);
     stages.add("release build", |workspace, _| rust::build(workspace, true).map(drop));
     stages.add("optimised build", |workspace, _| slow::build_optimised(workspace).map(drop));
     stages.add("optimised tests", slow::optimised);
     stages.add("long python", |workspace, report| interop::part(workspace, "python", Part::Long, report));
-    for release in &releases::RELEASES {
-        let version = release.version;
-        stages.add(format!("beside {version}"), move |workspace, report| release.beside(workspace, report));
-        for (name, suites) in [("python", &interop::SUITES[..1]), ("clients", &interop::SUITES[1..])] {
-            stages.add(format!("{name} of {version}"), move |workspace, report| {
-                release.own_tests(workspace, suites, report)
-            });
-        }
-    }
+    let previous = releases::VERSION;
+    stages.add(format!("build of {previous}"), |workspace, _| releases::build(workspace).map(drop));
+    stages.add(format!("beside {previous}"), releases::beside);
+    stages.add(format!("clients of {previous}"), releases::clients);
     stages.add("instructions", |workspace, report| instructions::run(workspace, &[], report));
     stages.add("activemq stomp", activemq::stomp);
     stages.add("bridges", interop::bridges);
