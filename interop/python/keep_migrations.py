@@ -101,6 +101,17 @@ def pattern_spellings(make):
     publish(a, "hr.pay", "open")
 
 
+@scenario("stored-pattern", "0.4")
+def stored_pattern(make):
+    a = make("A").start()
+    a.api.must("PUT", "links", "B", body={"to": "B", "initiate": "never", "exclude": [{"kind": "topic", "match": "hr.#"}]})
+    b = make("B", link("A", a)).start()
+    subscribe(b, "hr.pay")
+    eventually(lambda: b.link_state("A"), "running")
+    stop_peer(a, b)
+    publish(a, "hr.pay")
+
+
 @scenario("peer-include", "0.4")
 def peer_include(make):
     a, b = make("A"), make("B")

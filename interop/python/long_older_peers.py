@@ -96,16 +96,6 @@ def test_a_cluster_is_stopped_upgraded_and_started(make_old, make_broker, value,
     assert [message.body for message in client.receiver("DLQ").drain()] == (three("hr.pay") if value < "0.5" else [])
 
 
-def test_a_member_of_an_older_release_is_refused(make_broker):
-    """The request is that of release 0.6."""
-    founder = make_broker(QUEUE)
-    info = {"address": "http://127.0.0.1:1", "version": "0.6.0", "formats": [2, 4], "level": 5, "secure": False}
-    refused = founder.api.call("POST", "members", body={"info": info, "found_at": founder.api.root})
-    assert refused.status in range(400, 500) and "0.8" in refused.message, refused
-    assert founder.await_ready().cli("send", "jobs", "kept").returncode == 0
-    proves("MEM-5")
-
-
 def segments(member):
     return {file.name: file.read_bytes() for file in member.data.glob("*.seg")}
 

@@ -64,14 +64,21 @@ def test_members_are_upgraded_one_by_one_under_load(make_broker, machines):
     c.await_whole()
     ((level, differs),) = {(member["level"], member["differs"]) for member in c.listed()}
     assert level > 0 and not differs
-    info = {"address": "http://127.0.0.1:1", "version": "0.0.1", "formats": [2, 4], "secure": False}
-    assert one.api.call("POST", "members", body={"info": info, "found_at": one.api.root}).status in range(400, 500)
-    assert len(c.listed()) == 3
     c.kill_leader()
     depth = c.leader().depth("q", "queues")
     assert depth - producer.confirmed in (0, 1)
     assert [int(body.strip()) for body in c.leader().connect().receiver("q").accept(depth)] == list(range(depth))
     proves("MEM-5", "MEM-6")
+
+
+def test_a_member_of_an_older_release_is_refused(make_broker):
+    """The request is that of release 0.6."""
+    founder = make_broker(auto_create=True)
+    info = {"address": "http://127.0.0.1:1", "version": "0.6.0", "formats": [2, 4], "level": 5, "secure": False}
+    refused = founder.api.call("POST", "members", body={"info": info, "found_at": founder.api.root})
+    assert refused.status in range(400, 500) and "0.8" in refused.message, refused
+    assert founder.await_ready().cli("send", "jobs", "kept").returncode == 0
+    proves("MEM-5")
 
 
 def test_a_message_that_takes_seconds_to_reach_the_members_deposes_no_leader(make_cluster, machines):

@@ -23,7 +23,7 @@ AFFECTED = {
     "peer-include": [("link", "B.to-a")],
     "virtual-topic-rule": [("link", "B")],
 }
-UNAFFECTED = ["leading-slash", "durable-finds-object", "transmission-priority", "channels-take-publications"]
+UNAFFECTED = ["stored-pattern", "leading-slash", "durable-finds-object", "transmission-priority", "channels-take-publications"]
 MOST_LOG_LINES = 100
 
 
@@ -82,6 +82,14 @@ def assert_only_open_crosses(a, b, private):
 @check("pattern-spellings", "peer-include")
 def excluded_publications_are_dead_letters(a, b):
     assert_only_open_crosses(a, b, "hr.pay")
+
+
+@check("stored-pattern")
+def a_pattern_that_no_file_defines_stays_literal_and_raises_an_alarm(a, b):
+    assert subscriber(b, "hr.pay").accept(3) == three("hr.pay")
+    eventually(lambda: [alarm["code"] for alarm in a.api.must("GET", "overview")["alarms"]], ["LINK_WARNED"])
+    a.api.must("PATCH", "links", "B", body={"exclude": [{"kind": "topic", "match": "hr.#"}]})
+    assert a.api.must("GET", "status")["links_warned"] == []
 
 
 @check("inherited-off")
@@ -194,6 +202,12 @@ def test_upgrade_check_names_only_affected_objects_and_writes_nothing(change, un
         assert steps and not [step for step in steps if "open" in step["name"] or "plain" in step["name"]], steps
     text = must(a, "upgrade", "check", str(a.data), "--config", str(a.config))
     assert [step for step in steps if step["name"] not in text] == []
+
+
+def test_upgrade_check_names_a_link_whose_stored_pattern_stays_literal(unpack):
+    a, _ = unpack("stored-pattern")
+    assert [(it["noun"], it["name"]) for it in upgrade_check(a)["stopped"]] == [("link", "B")]
+    proves("NET-607")
 
 
 @pytest.mark.parametrize("change", [*MIGRATED, "unseen-identifiers", "virtual-topic-rule"])

@@ -99,7 +99,7 @@ def test_opposite_one_way_links_keep_their_own_filters(pair):
 def test_a_misspelt_exclude_is_reported(pair):
     a, b = pair
     created = a.cli("link", "create", "B", "--address", b.url, "--set", 'exclude=[{"kind":"topic","match":"$private-stream"}]')
-    assert created.returncode == 0 and "$private-streams" in created.stderr
+    assert created.returncode == 0 and "$private-streams" in a.show("links", "B")["warning"]
     a.restart("stop")
     eventually(lambda: [it["code"] for it in a.api.must("GET", "overview")["alarms"]], ["LINK_WARNED"])
     a.api.must("PATCH", "links", "B", body={"exclude": [{"kind": "topic", "match": "$private-streams"}]})
