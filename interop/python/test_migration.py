@@ -185,6 +185,7 @@ def test_each_directory_has_a_check():
 @pytest.mark.parametrize("change", CHECKS)
 def test_the_first_start_loses_and_strands_nothing(change, unpack):
     assert_whole(change, unpack(change))
+    proves("CFG-11")
 
 
 @pytest.mark.parametrize("change", CHECKS)
