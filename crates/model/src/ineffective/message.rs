@@ -14,12 +14,10 @@ const CONTEXT: &str =
 const ROUTING: &str = "prefix the address with queue:// or topic://";
 
 /// Properties that have no effect with any value.
-const PROPERTIES: [Advice; 32] = [
+const PROPERTIES: [Advice; 30] = [
     ("x-delay", "write AMQ_SCHEDULED_DELAY"),
     ("scheduledJobId", "for immediate delivery, omit AMQ_SCHEDULED_DELAY and similar properties"),
     ("_AMQ_LVQ_NAME", "use a channel with publish keys to retain the last event for each key"),
-    ("JMS_IBM_Character_Set", CONVERT),
-    ("JMS_IBM_Encoding", CONVERT),
     ("JMS_IBM_MQMD_CodedCharSetId", CONVERT),
     ("JMS_IBM_MQMD_Encoding", CONVERT),
     ("JMS_IBM_MQMD_Priority", "set the priority on the producer"),
