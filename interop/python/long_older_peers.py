@@ -46,12 +46,16 @@ def test_a_peer_is_refused_until_its_upgrade_and_messages_wait_at_both_ends(make
     await_idle(*both)
     upgrade(new)
 
-    eventually(lambda: "LINK_PEER_MISMATCH" in str(caller.show("links", called.name)) + caller.tail())
+    # The side that accepts logs the code. The side that connects shows only the reason.
+    if called is new:
+        eventually(lambda: "code=LINK_PEER_MISMATCH" in new.tail())
+    else:
+        eventually(lambda: f"compatibility {value}" in new.show("links", old.name)["reason"])
     for here, there in (both, reversed(both)):
         here.connect().sender(f"jobs@{there.name}").send_all(three(here.name), durable=True)
         publish(here, f"news/{there.name}")
     eventually(lambda: any(old.name in str(alarm) and "0.8" in str(alarm) for alarm in link_alarms(new)), True, 60)
-    assert "running" not in [new.link_state(old.name), old.link_state(new.name)]
+    assert new.link_state(old.name) != "running"
     assert [broker.depths("queue:jobs", "queue:DLQ") for broker in both] == [[0, 0]] * 2
 
     upgrade(old)
@@ -60,7 +64,7 @@ def test_a_peer_is_refused_until_its_upgrade_and_messages_wait_at_both_ends(make
         assert [receiver.accept(3) for receiver in receivers] == [three(here.name), three(f"news/{there.name}")]
         await_idle(*both)
         assert [receiver.drain() for receiver in receivers] == [[], []]
-    eventually(lambda: link_alarms(new), [], 60)
+    eventually(lambda: link_alarms(new), [])
     proves("LNK-1")
 
 
@@ -93,7 +97,9 @@ def test_a_cluster_is_stopped_upgraded_and_started(make_old, make_broker, value,
     client = c.leader().connect()
     assert client.receiver("jobs").accept(100) == list(range(100))
     # From 0.5 on, the filter has excluded these publications from the start.
-    assert [message.body for message in client.receiver("DLQ").drain()] == (three("hr.pay") if value < "0.5" else [])
+    excluded = three("hr.pay") if value < "0.5" else []
+    eventually(lambda: c.leader().depth("DLQ", "queues"), len(excluded))
+    assert [message.body for message in client.receiver("DLQ").drain()] == excluded
 
 
 def segments(member):

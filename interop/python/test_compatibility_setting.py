@@ -11,7 +11,8 @@ from harness.standby import must
 
 def start(make_broker, monkeypatch, source, value):
     if source == "variable":
-        monkeypatch.setenv("POSTROAD_COMPATIBILITY", value)
+        # The launcher passes it on as POSTROAD_COMPATIBILITY.
+        monkeypatch.setenv("POSTROAD_TEST_COMPATIBILITY", value)
     key = f'compatibility = "{value}"' if source == "key" else ""
     broker = make_broker('[[queue]]\nname = "jobs"\n', broker=key, start=False)
     broker.arguments = ["--compatibility", value] if source == "flag" else []

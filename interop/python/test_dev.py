@@ -37,7 +37,7 @@ def status(announced):
 @pytest.mark.parametrize("stop", [signal.SIGTERM, signal.SIGINT])
 def test_two_temporary_brokers_are_ready_when_announced_and_leave_nothing(stop, tmp_path):
     with dev(tmp_path, "--temp", "--free-ports") as (process, first), dev(tmp_path, "--temp", "--free-ports") as (_, second):
-        assert set(first) - {"compatibility"} == {"name", "data_dir", "amqp", "mqtt", "openwire", "http"}
+        assert set(first) == {"name", "compatibility", "data_dir", "amqp", "mqtt", "openwire", "http"}
         with Client(port(first["amqp"])) as client:
             client.sender("jobs").send("one", durable=True)
         assert (status(first)["messages_in_total"], status(second)["messages_in_total"]) == (1, 0)

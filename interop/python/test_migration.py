@@ -67,7 +67,7 @@ def the_subscriber_of_a_name_with_options_keeps_its_backlog(a):
     program = stomp_subscriber(a)
     Program(a).send("/topic/news", "later", persistent="true")
     assert program.take(4) == [*three("news"), "later"]
-    assert bodies(a.connect().receiver("topic://prices::desk")) == three("prices")
+    assert bodies(subscriber(a, "topic://prices", name="desk")) == three("prices")
 
 
 def assert_only_open_crosses(a, b, private):

@@ -65,8 +65,8 @@ class Broker:
         """Start it."""
         serve = [*self.machine.prefix, LAUNCHER, "serve", self.program, self.folder, "--config", self.config, "--data-dir", self.data]
         remote = ["--allow-open-remote"] if self.machine.prefix else []
-        # Release 0.7 behaves as this build only with this value. The flag `--compatibility` takes precedence.
-        pinned = {} if self.program == BINARY else {"POSTROAD_COMPATIBILITY": "0.7"}
+        # Release 0.7 behaves as this build only with this value. One in the file or in the arguments takes precedence.
+        pinned = {} if self.program == BINARY else {"POSTROAD_TEST_COMPATIBILITY": "0.7"}
         self.process = subprocess.Popen([*serve, *remote, *self.arguments], cwd=self.folder, env={**os.environ, **pinned})
 
     def await_ready(self):
