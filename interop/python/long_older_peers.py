@@ -64,6 +64,8 @@ def test_a_peer_is_refused_until_its_upgrade_and_messages_wait_at_both_ends(make
         assert [receiver.accept(3) for receiver in receivers] == [three(here.name), three(f"news/{there.name}")]
         await_idle(*both)
         assert [receiver.drain() for receiver in receivers] == [[], []]
+    # The warning of a refused connection stays until an operator clears it.
+    new.api.must("POST", "links", old.name, "start")
     eventually(lambda: link_alarms(new), [])
     proves("LNK-1")
 
@@ -83,13 +85,19 @@ def test_a_cluster_is_stopped_upgraded_and_started(make_old, make_broker, value,
     for member in [*c.followers(), c.leader()]:
         getattr(member, how)()
 
-    for broker in [*c.members, peer]:
-        broker.program = BINARY
-        broker.launch()
-    for broker in [*c.members, peer]:
-        broker.await_ready()
+    # The peer is first, so that the link can connect as soon as a member leads.
+    peer.program = BINARY
+    peer.start()
+    for member in c.members:
+        member.program = BINARY
+        member.launch()
+    for member in c.members:
+        member.await_ready()
     c.await_whole()
     assert subscriber(peer, "open").accept(3) == three("open")
+    peer.drop_clients()
+    eventually(lambda: peer.api.must("GET", "clients")["items"], [])
+    assert subscriber(peer, "hr.pay").drain() == []
     # The next leader has the result of the migration, and does not repeat it.
     c.come_back(c.kill_leader())
     assert c.leader().api.must("GET", "status")["record_level"] == 5
@@ -103,7 +111,8 @@ def test_a_cluster_is_stopped_upgraded_and_started(make_old, make_broker, value,
 
 
 def segments(member):
-    return {file.name: file.read_bytes() for file in member.data.glob("*.seg")}
+    """The segments of the journal that are in use."""
+    return {file.name: content for file in member.data.glob("*.seg") if (content := file.read_bytes().rstrip(b"\0"))}
 
 
 def test_a_new_member_exits_without_data_beside_a_running_cluster_at_a_lower_value(make_old, make_broker):
@@ -111,7 +120,7 @@ def test_a_new_member_exits_without_data_beside_a_running_cluster_at_a_lower_val
     c.leader().connect().sender("jobs").send_all(three("jobs"), durable=True)
     newcomer = make_broker(QUEUE, ["--join", c.leader().api.root], start=False)
     newcomer.launch()
-    assert newcomer.process.wait(FAILOVER_S) != 0 and "0.6" in newcomer.tail()
+    assert newcomer.process.wait(FAILOVER_S) == 1 and "CHANGELOG.md" in newcomer.tail()
     assert not any(b"jobs 1" in content for content in segments(newcomer).values())
     c.await_whole()
     assert c.leader().connect().receiver("jobs").accept(3) == three("jobs")
@@ -125,8 +134,11 @@ def test_an_upgraded_member_exits_without_writing_beside_a_running_cluster_at_a_
     before = segments(member)
     member.program = BINARY
     member.launch()
-    assert member.process.wait(FAILOVER_S) != 0 and "0.6" in member.tail()
-    assert before and segments(member) == before
+    assert member.process.wait(FAILOVER_S) == 1 and "CHANGELOG.md" in member.tail()
+    # Opening the journal begins a new segment. Nothing of the cluster may be in it.
+    after = segments(member)
+    assert before and before.items() <= after.items()
+    assert not any(b"jobs 1" in content for content in after.values())
 
     member.program = BEFORE
     c.come_back(member)
