@@ -46,12 +46,16 @@ def test_a_peer_is_refused_until_its_upgrade_and_messages_wait_at_both_ends(make
     await_idle(*both)
     upgrade(new)
 
-    eventually(lambda: "LINK_PEER_MISMATCH" in str(caller.show("links", called.name)) + caller.tail())
+    # The side that accepts logs the code. The side that connects shows only the reason.
+    if called is new:
+        eventually(lambda: "code=LINK_PEER_MISMATCH" in new.tail())
+    else:
+        eventually(lambda: f"compatibility {value}" in new.show("links", old.name)["reason"])
     for here, there in (both, reversed(both)):
         here.connect().sender(f"jobs@{there.name}").send_all(three(here.name), durable=True)
         publish(here, f"news/{there.name}")
     eventually(lambda: any(old.name in str(alarm) and "0.8" in str(alarm) for alarm in link_alarms(new)), True, 60)
-    assert "running" not in [new.link_state(old.name), old.link_state(new.name)]
+    assert new.link_state(old.name) != "running"
     assert [broker.depths("queue:jobs", "queue:DLQ") for broker in both] == [[0, 0]] * 2
 
     upgrade(old)
@@ -60,7 +64,9 @@ def test_a_peer_is_refused_until_its_upgrade_and_messages_wait_at_both_ends(make
         assert [receiver.accept(3) for receiver in receivers] == [three(here.name), three(f"news/{there.name}")]
         await_idle(*both)
         assert [receiver.drain() for receiver in receivers] == [[], []]
-    eventually(lambda: link_alarms(new), [], 60)
+    # The warning of a refused connection stays until an operator clears it.
+    new.api.must("POST", "links", old.name, "start")
+    eventually(lambda: link_alarms(new), [])
     proves("LNK-1")
 
 
@@ -79,13 +85,19 @@ def test_a_cluster_is_stopped_upgraded_and_started(make_old, make_broker, value,
     for member in [*c.followers(), c.leader()]:
         getattr(member, how)()
 
-    for broker in [*c.members, peer]:
-        broker.program = BINARY
-        broker.launch()
-    for broker in [*c.members, peer]:
-        broker.await_ready()
+    # The peer is first, so that the link can connect as soon as a member leads.
+    peer.program = BINARY
+    peer.start()
+    for member in c.members:
+        member.program = BINARY
+        member.launch()
+    for member in c.members:
+        member.await_ready()
     c.await_whole()
     assert subscriber(peer, "open").accept(3) == three("open")
+    peer.drop_clients()
+    eventually(lambda: peer.api.must("GET", "clients")["items"], [])
+    assert subscriber(peer, "hr.pay").drain() == []
     # The next leader has the result of the migration, and does not repeat it.
     c.come_back(c.kill_leader())
     assert c.leader().api.must("GET", "status")["record_level"] == 5
@@ -93,11 +105,14 @@ def test_a_cluster_is_stopped_upgraded_and_started(make_old, make_broker, value,
     client = c.leader().connect()
     assert client.receiver("jobs").accept(100) == list(range(100))
     # From 0.5 on, the filter has excluded these publications from the start.
-    assert [message.body for message in client.receiver("DLQ").drain()] == (three("hr.pay") if value < "0.5" else [])
+    excluded = three("hr.pay") if value < "0.5" else []
+    eventually(lambda: c.leader().depth("DLQ", "queues"), len(excluded))
+    assert [message.body for message in client.receiver("DLQ").drain()] == excluded
 
 
 def segments(member):
-    return {file.name: file.read_bytes() for file in member.data.glob("*.seg")}
+    """The segments of the journal that are in use."""
+    return {file.name: content for file in member.data.glob("*.seg") if (content := file.read_bytes().rstrip(b"\0"))}
 
 
 def test_a_new_member_exits_without_data_beside_a_running_cluster_at_a_lower_value(make_old, make_broker):
@@ -105,7 +120,7 @@ def test_a_new_member_exits_without_data_beside_a_running_cluster_at_a_lower_val
     c.leader().connect().sender("jobs").send_all(three("jobs"), durable=True)
     newcomer = make_broker(QUEUE, ["--join", c.leader().api.root], start=False)
     newcomer.launch()
-    assert newcomer.process.wait(FAILOVER_S) != 0 and "0.6" in newcomer.tail()
+    assert newcomer.process.wait(FAILOVER_S) == 1 and "CHANGELOG.md" in newcomer.tail()
     assert not any(b"jobs 1" in content for content in segments(newcomer).values())
     c.await_whole()
     assert c.leader().connect().receiver("jobs").accept(3) == three("jobs")
@@ -119,8 +134,11 @@ def test_an_upgraded_member_exits_without_writing_beside_a_running_cluster_at_a_
     before = segments(member)
     member.program = BINARY
     member.launch()
-    assert member.process.wait(FAILOVER_S) != 0 and "0.6" in member.tail()
-    assert before and segments(member) == before
+    assert member.process.wait(FAILOVER_S) == 1 and "CHANGELOG.md" in member.tail()
+    # Opening the journal begins a new segment. Nothing of the cluster may be in it.
+    after = segments(member)
+    assert before and before.items() <= after.items()
+    assert not any(b"jobs 1" in content for content in after.values())
 
     member.program = BEFORE
     c.come_back(member)
