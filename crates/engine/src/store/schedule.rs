@@ -588,13 +588,6 @@ impl State {
     /// When a message with further deliveries is due first. Its time to live counts from each delivery.
     #[cold]
     pub(crate) fn begin_repeats(&self, repeat: &mut Repeat, facts: &mut Facts) -> Result<WallMs, Refusal> {
-        let level = Record::Repeats { store: StoreKey(0), number: 0, repeat: Box::default() }.level();
-        if level > self.level {
-            let text = format!(
-                "repeated deliveries require record level {level}: upgrade all members of the cluster first"
-            );
-            return Err(Refusal::new(Code::NotSupported, "AMQ_SCHEDULED_REPEAT", text));
-        }
         let expires = std::mem::take(&mut facts.expires);
         repeat.ttl = if expires == 0 { 0 } else { expires.saturating_sub(self.now.wall).max(1) };
         repeat::first(repeat, self.now.wall)
