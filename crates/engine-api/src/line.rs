@@ -10,8 +10,6 @@ pub struct LineReport {
     pub written: Vec<(FlowAttach, u64)>,
     /// The bytes of unwritten messages that keep the line busy.
     pub ahead: u64,
-    /// Whether a message that waits for this line waits for the network, and not for a moment's work.
-    pub is_full: bool,
-    /// The figures for operators.
+    /// The figures for operators. The engine paces its flows by `is_full` and `round_trip_ms`.
     pub view: LineView,
 }

@@ -199,7 +199,7 @@ impl Line {
             max_bytes_per_second: window.bandwidth(),
             ..self.totals
         };
-        let report = LineReport { written: Vec::new(), ahead, is_full: view.is_full, view };
+        let report = LineReport { written: Vec::new(), ahead, view };
         // The first report comes before the first echo.
         self.has_news = view.round_trip_ms.is_none() && last.ahead == 0;
         self.reported = (report.clone(), self.now);

@@ -140,7 +140,7 @@ impl Default for LineShare {
 
 impl LineShare {
     pub(crate) fn update(&mut self, report: &LineReport) {
-        (self.ahead, self.is_full, self.is_measured) = (report.ahead, report.is_full, true);
+        (self.ahead, self.is_full, self.is_measured) = (report.ahead, report.view.is_full, true);
         self.round_trip = report.view.round_trip_ms.unwrap_or(0);
     }
 

@@ -190,8 +190,6 @@ impl Default for QueueSettings {
     }
 }
 
-impl QueueSettings {}
-
 impl Settings for QueueSettings {
     const NOUN: Noun = Noun::Queue;
 

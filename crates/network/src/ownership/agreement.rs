@@ -655,7 +655,6 @@ impl Agreement {
                 && self.statements().any(|(_, it)| it.is_defined_exclusive),
             own: self.own.owns,
             others: owners.filter(|(_, keys)| !keys.is_empty()).collect(),
-            is_overdue: self.is_overdue(),
             has_sole_owner: self.statements().any(|(_, it)| it.is_sole),
             awaited,
             ungrouped: self.key_of_ungrouped(awaited, peers),

@@ -16,7 +16,6 @@ pub struct Assignment {
     pub(super) awaited: KeySet,
     pub(super) ungrouped: Option<u16>,
     pub(super) has_sole_owner: bool,
-    pub(super) is_overdue: bool,
 }
 
 impl Assignment {
@@ -91,12 +90,6 @@ impl Assignment {
     #[must_use]
     pub const fn key_of_ungrouped(&self) -> Option<u16> {
         self.ungrouped
-    }
-
-    /// Whether the choice of an owner takes so long that a broker may hang.
-    #[must_use]
-    pub const fn is_overdue(&self) -> bool {
-        self.is_overdue
     }
 
     /// Whether another broker owns all groups. It releases the unused ones when it learns of a second broker's consumers.

@@ -104,7 +104,7 @@ pub(crate) fn on_report(broker: &mut Broker, conn: ConnId, report: &LineReport) 
     let Some(line) = broker.clients.conns.get_mut(&conn).and_then(|it| it.line.as_deref_mut()) else {
         return;
     };
-    let is_changed = line.is_full != report.is_full;
+    let is_changed = line.is_full != report.view.is_full;
     line.update(report);
     for &(attach, written) in &report.written {
         let flows = &broker.storage.state.federation.flows;

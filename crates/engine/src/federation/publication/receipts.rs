@@ -109,7 +109,7 @@ pub(crate) struct Receipt {
     behind: bool,
     /// A broker on the way gives no receipts, so nobody knows what is missing.
     blind: bool,
-    /// Present if every broker on the way keeps the order of publications: whether resent ones may still be on the way.
+    /// Whether resent publications may still be on the way. Absent if the receipt is `blind`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     is_resending: Option<bool>,
 }
