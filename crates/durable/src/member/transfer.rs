@@ -147,7 +147,7 @@ impl Transfer {
         Ok(Room::new(journal_bytes(disk)?, setup.journal.segment_size))
     }
 
-    /// Starts to store a snapshot that has begun to arrive. Releases before 0.6 do not announce its size.
+    /// Starts to store a snapshot that has begun to arrive. `bytes` is its estimated size.
     ///
     /// # Errors
     /// If the folder can't be written.
@@ -155,11 +155,11 @@ impl Transfer {
         &mut self,
         disk: Arc<dyn Disk>,
         setup: &Setup,
-        bytes: Option<u64>,
+        bytes: u64,
     ) -> Result<StateWriter, StateError> {
         let room = Self::room(disk.as_ref(), setup)?;
         match self.journal {
-            OldJournal::Kept if !bytes.is_some_and(|bytes| room.needs_erasure(bytes)) => {}
+            OldJournal::Kept if !room.needs_erasure(bytes) => {}
             OldJournal::Kept | OldJournal::InTheWay => {
                 erase(disk.as_ref(), Some(&encoded(self)))?;
                 self.journal = OldJournal::Erased;

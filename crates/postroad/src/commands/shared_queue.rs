@@ -249,8 +249,8 @@ pub(super) fn note_others(api: &Api, queue: &str, advice: &str) {
                 );
             }
         }
-        // The user may not see the network, or the broker's release does not know the parameter.
-        Err(failure) if matches!(failure.code(), "NOT_AUTHORIZED" | "BAD_VALUE") => {}
+        // The user may not see the network.
+        Err(failure) if failure.code() == "NOT_AUTHORIZED" => {}
         Err(failure) => {
             eprintln!(
                 "note: failed to query other brokers, which may also hold messages: {}",

@@ -129,7 +129,9 @@ async fn attempt(
         Ok(answer) => return Ok(Fetched::Later(call::reason(answer).await)),
         Err(error) => return Ok(Fetched::Later(error)),
     };
-    let size = answer.headers().get(SIZE).and_then(|size| size.to_str().ok()?.parse().ok());
+    let Some(size) = answer.headers().get(SIZE).and_then(|size| size.to_str().ok()?.parse().ok()) else {
+        return Ok(Fetched::Later("the response did not state the snapshot's size".to_owned()));
+    };
     let mut body = std::pin::pin!(Body::new(answer).into_data_stream().peekable());
     // Nothing is discarded for a sender that hangs.
     if !matches!(tokio::time::timeout(SILENCE, body.as_mut().peek()).await, Ok(Some(Ok(_)))) {

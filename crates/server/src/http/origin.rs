@@ -33,9 +33,9 @@ pub(crate) struct Origin {
     /// The member that relays it to the leader.
     #[serde(default)]
     pub(crate) member: Option<u64>,
-    /// That member aborts the connection unless the client ends it.
+    /// That member aborts the connection unless the client ends it. All members do, but a leader of release 0.7 reads this.
     #[serde(default)]
-    pub(crate) aborts: bool,
+    aborts: bool,
 }
 
 const HEADER: HeaderName = HeaderName::from_static("postroad-client");

@@ -18,6 +18,7 @@ use crate::reactor::unauthenticated::{GiveWay, Newcomer};
 use crate::reactor::{Adapter, Reactor, scheduler};
 use bytes::{Buf, BytesMut};
 use postroad_adapter::Management;
+use postroad_cluster::MemberId;
 use postroad_dial::Endpoints;
 use postroad_engine::{Command, ConnId, DisconnectCause, Effect, SessionRequest};
 use postroad_model::login::{Farewell, Login};
@@ -100,12 +101,12 @@ pub(crate) async fn serve_relayed(
     adapter: Adapter,
     conn: ConnId,
     arrival: Option<Arrival>,
-    relay: Option<RelayingMember>,
+    relay: Option<MemberId>,
     reactor: Rc<Reactor>,
 ) -> Option<String> {
     let mut connection = Connection::new(stream, adapter, conn, arrival, &reactor);
     connection.relay = reactor.transport.clone().zip(relay).map(Box::new);
-    if let Some(RelayingMember { member, .. }) = relay {
+    if let Some(member) = relay {
         reactor.engine.send(Input::Relayed { conn, member });
         // The socket leads to the member, which watches the client's host itself.
         connection.host_watch = HostWatch::OFF;
@@ -117,7 +118,7 @@ pub(crate) async fn serve_relayed(
     };
     let lost = async {
         match reactor.transport.as_ref().zip(relay) {
-            Some((transport, relay)) => Box::pin(transport.lost(relay.member, note_contact)).await,
+            Some((transport, member)) => Box::pin(transport.lost(member, note_contact)).await,
             None => pending().await,
         }
     };
@@ -125,23 +126,13 @@ pub(crate) async fn serve_relayed(
         ended = connection.run(false) => ended,
         () = lost => Err(io::Error::new(io::ErrorKind::TimedOut, "the member that relays this connection does not respond")),
     };
+    // A relay closes the stream in order if the client ends it, and aborts it otherwise.
     // A clogged connection is not read, so the orderly close that reports a crashed client ends in a reset too.
-    if relay.is_some_and(|relay| relay.aborts)
-        && connection.stream.was_aborted()
-        && !connection.adapter.is_clogged()
-    {
+    if relay.is_some() && connection.stream.was_aborted() && !connection.adapter.is_clogged() {
         connection.blame_broker();
     }
     connection.end(ended).await;
     connection.adapter.unanswered()
-}
-
-/// The member of the cluster through which a client is connected.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct RelayingMember {
-    pub(crate) member: u64,
-    /// It closes the stream in order if the client ends it, and aborts it otherwise.
-    pub(crate) aborts: bool,
 }
 
 /// A connection. Each sleeping device has one, so parts that are large or rare lie in boxes.
@@ -174,7 +165,7 @@ pub(crate) struct Connection<S> {
     browsers: Option<Box<Browsers>>,
     /// Ends when that login counts no more, and says why.
     removal: Option<Pin<Box<dyn Future<Output = &'static str> + Send>>>,
-    relay: Option<Box<(Transport, RelayingMember)>>,
+    relay: Option<Box<(Transport, MemberId)>>,
     /// `None` if this broker has made the connection.
     record: Option<Box<ConnectionRecord>>,
     /// Once a drain closes it.
@@ -581,7 +572,7 @@ impl<S: Stream> Connection<S> {
         if closing.iter().any(|it| matches!(it, Command::Disconnect { .. })) {
             self.note_cause(Cause::Heartbeat);
             // The client's heartbeats may be stuck at a frozen member.
-            if self.relay.as_deref().is_some_and(|(transport, it)| transport.is_silent(it.member)) {
+            if self.relay.as_deref().is_some_and(|(transport, member)| transport.is_silent(*member)) {
                 self.blame_broker();
             }
         }

@@ -60,8 +60,7 @@ pub(super) async fn accept(reactor: Rc<Reactor>, mut upgraded: mpsc::UnboundedRe
         let reactor = Rc::clone(&reactor);
         crate::tasks::spawn_local(async move {
             let peer = origin.peer;
-            let member =
-                origin.member.map(|member| connection::RelayingMember { member, aborts: origin.aborts });
+            let member = origin.member;
             let stream = match socket.attach() {
                 Ok(stream) => stream,
                 Err(error) => return tracing::warn!(%peer, %error, "failed to serve a WebSocket connection"),

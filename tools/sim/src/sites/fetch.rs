@@ -69,7 +69,7 @@ impl Machine {
             if !Transfer::room(&self.disk, &setup)?.holds(copy.bytes()) {
                 return Err(StateError::GivenUp);
             }
-            let begun = transfer.begin(Arc::new(self.disk.clone()), &setup, Some(copy.bytes()))?;
+            let begun = transfer.begin(Arc::new(self.disk.clone()), &setup, copy.bytes())?;
             *writer = Some((now + self.hardware.transfer_ms, begun));
         }
         let Some((_, mut writer)) = writer.take_if(|(end, _)| *end <= now) else { return Ok(false) };
