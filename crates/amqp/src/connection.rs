@@ -318,12 +318,6 @@ impl Connection {
         self.local_open && self.remote_open && !self.local_closed
     }
 
-    /// The largest frame that the peer takes, in bytes; 512 until it has opened.
-    #[must_use]
-    pub fn peer_max_frame_size(&self) -> u32 {
-        self.peer.max_frame_size
-    }
-
     /// Bytes of payload, on all sending links, that are not written since a session's window is closed or a piece has
     /// to come.
     #[must_use]

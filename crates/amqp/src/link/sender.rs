@@ -63,7 +63,6 @@ pub(crate) struct SenderLink {
     drained: bool,
     /// Credit that came before we had answered the attach.
     early: bool,
-    available: u32,
     /// The peer's limit; 0 for none.
     max_message_size: u64,
     /// Messages go to a transaction coordinator.
@@ -122,7 +121,6 @@ impl SenderLink {
             drain: false,
             drained: false,
             early: false,
-            available: 0,
             max_message_size: 0,
             coordinator: false,
             queue: VecDeque::new(),
@@ -184,7 +182,7 @@ impl SenderLink {
         let queued = self.accepted - self.sent;
         flow.delivery_count = Some(self.count().get());
         flow.link_credit = Some(saturate(self.limit.saturating_sub(self.sent)));
-        flow.available = Some(saturate(queued.saturating_add(self.available.into())));
+        flow.available = Some(saturate(queued));
         flow.drain = self.drain;
     }
 
@@ -322,16 +320,6 @@ impl Connection {
             sender.skip_to_limit();
             self.flow_due(session, link);
         }
-        Ok(())
-    }
-
-    /// A sending link: tells the receiver how many messages wait for credit, when it is next told anything (part 2,
-    /// section 2.6.7, available).
-    ///
-    /// # Errors
-    /// [`ApiMisuse::LinkGone`], [`ApiMisuse::WrongRole`], [`ApiMisuse::NotAttached`].
-    pub fn set_available(&mut self, link: LinkId, messages: u32) -> Result<(), ApiMisuse> {
-        self.sender_for(link)?.1.available = messages;
         Ok(())
     }
 

@@ -134,12 +134,11 @@ fn drain_waits_for_what_the_window_holds_back() {
 
 #[test]
 fn echo_is_answered() {
-    let (mut script, link) = sender_to_script(named("server"), 100, 5);
-    script.engine.set_available(link, 42).unwrap();
+    let (mut script, _) = sender_to_script(named("server"), 100, 5);
     script.send(0, &Flow { echo: true, ..credit(0, 0, 7) });
     let flow = script.expect_flow();
     assert_eq!((flow.handle, flow.delivery_count), (Some(0), Some(0)));
-    assert_eq!((flow.link_credit, flow.available, flow.echo), (Some(7), Some(42), false));
+    assert_eq!((flow.link_credit, flow.available, flow.echo), (Some(7), Some(0), false));
     script.send(0, &Flow { echo: true, incoming_window: 5, ..Flow::default() });
     let flow = script.expect_flow();
     assert_eq!((flow.handle, flow.next_incoming_id, flow.incoming_window), (None, Some(0), 2048));

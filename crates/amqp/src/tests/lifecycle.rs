@@ -44,7 +44,6 @@ fn open_carries_every_field() {
         ..Open::default()
     };
     assert_eq!(*open, expected);
-    assert_eq!(pair.server.engine.peer_max_frame_size(), 1000);
 }
 
 #[test]
