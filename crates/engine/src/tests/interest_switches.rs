@@ -57,10 +57,7 @@ fn delivery_and_its_explanation_follow_both_settings() {
             define(&mut net, 1, &name, None, receive);
             define(&mut net, 2, &name, None, None);
             play(&mut net, &format!("{subscribers}: object {name}::reader"));
-            let to_peer = match (send, receive) {
-                (Some(true), Some(true)) | (None, None) => true,
-                _ => false,
-            };
+            let to_peer = matches!((send, receive), (Some(true), Some(true)) | (None, None));
             let to_third = send != Some(false) && receive != Some(true);
             let arrives = [to_peer && subscribers.contains('b'), to_third && subscribers.contains('c')];
             expected.push((name, arrives, format!("{send:?} {receive:?} {subscribers}")));

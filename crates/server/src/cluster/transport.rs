@@ -335,8 +335,8 @@ impl Transport {
     }
 
     /// A member was refused because it must be upgraded.
-    pub(crate) fn note_too_old(&self, member: MemberId, version: String) {
-        if self.own.known().too_old.insert(member, version.clone()).is_none() {
+    pub(crate) fn note_too_old(&self, member: MemberId, version: &str) {
+        if self.own.known().too_old.insert(member, version.to_owned()).is_none() {
             tracing::error!(
                 member,
                 version,

@@ -277,7 +277,7 @@ async fn packets(State(gate): State<MemberGate>, request: Request) -> Response {
     };
     if let Err(mismatch) = gate.check(&info) {
         if mismatch.is_too_old() {
-            transport.note_too_old(from, info.version);
+            transport.note_too_old(from, &info.version);
         }
         return conflict(&mismatch).into_response();
     }

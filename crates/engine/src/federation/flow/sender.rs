@@ -498,7 +498,7 @@ fn attach_flow(storage: &mut Storage, key: FlowKey, conn: ConnId, anew: bool) {
     });
     let window = prefetch.filter(|_| on_demand);
     let link = storage.state.federation.peers.of_conn(conn);
-    let is_elastic = on_demand && link.is_some_and(|link| pacing::is_elastic(link));
+    let is_elastic = on_demand && link.is_some_and(pacing::is_elastic);
     let store = storage.state.store(queue).filter(|_| on_demand);
     let traits = store.map(|store| transit::traits_of(&storage.state, store)).unwrap_or_default();
     let request = Box::new(FlowRequest { name, target, window, is_elastic, attach: attach.0, anew, traits });

@@ -132,7 +132,7 @@ impl Plan<'_> {
             lacking.map(|(to, wanted)| Deed::Begin(Arc::clone(to), standing_of(wanted), filter_of(wanted)));
         let kept = joins.iter().map(|(to, join)| match self.standing(to, join) {
             Ok(standing) => {
-                let filter = self.wanted.get(*to).map(|wanted| filter_of(wanted));
+                let filter = self.wanted.get(*to).map(filter_of);
                 Deed::Keep(join.key, standing, filter.or_else(|| join.is_leftover().then_some(None)))
             }
             Err(_) if self.owes_backlog(to, join) => Deed::Drain(join.key),
