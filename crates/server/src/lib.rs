@@ -28,13 +28,13 @@ mod tasks;
 mod tools;
 mod web;
 
-pub use crate::auth::certificates::check_tls;
+pub use crate::auth::certificates::{check_certificates, check_tls};
 pub use crate::auth::company::check_company_logins;
 pub use crate::auth::login::{Caller, LoginError, Logins, Users, Via};
 pub use crate::auth::passwords::keep as hash_password;
 pub use crate::startup::broker::Broker;
 pub use crate::startup::lost::{LostError, LostMessages};
-pub use crate::startup::offline::{leave_cluster, separate};
+pub use crate::startup::offline::{check_data, leave_cluster, separate};
 pub use crate::startup::storage::{BACKUP, StorageError, UNFINISHED_RESTORE};
 pub use crate::startup::upgrade::{UpgradeReport, check_upgrade};
 pub use cluster::MemberError;

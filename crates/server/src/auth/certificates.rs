@@ -153,7 +153,15 @@ fn content(settings: &TlsSettings) -> u64 {
     hasher.finish()
 }
 
-/// Whether a broker could use the files that `[tls]` names, and whether they suit the TLS settings of each listener.
+/// Whether a broker could use the files that `[tls]` names.
+///
+/// # Errors
+/// [`FileError`] names the first that it could not use, and why.
+pub fn check_certificates(settings: &TlsSettings) -> Result<(), FileError> {
+    Current::read(&Settings { tls: settings.clone(), ..Settings::default() }).map(drop)
+}
+
+/// The same, and whether the files suit the TLS settings of each listener.
 ///
 /// # Errors
 /// [`FileError`] names the first file that a broker could not use, and why.

@@ -96,6 +96,7 @@ use axum::middleware::{from_fn_with_state, map_response_with_state};
 use axum::routing::{get, post};
 use errors::ApiError;
 use postroad_config::SecurityMode;
+use postroad_model::settings::Defaults;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -113,6 +114,8 @@ pub struct ServerInfo {
     pub started: Instant,
     /// The users who may use the interface. Health checks are open to everybody.
     pub logins: Logins,
+    /// Defaults for definitions that are created over HTTP, in place of the engine's. The broker itself sets none.
+    pub defaults: Arc<Defaults>,
     /// Sources of backups.
     pub backups: Backups,
     /// Places for large answers.
@@ -155,6 +158,7 @@ impl ServerInfo {
             version,
             started: Instant::now(),
             logins,
+            defaults: Arc::default(),
             any_host: false,
             audit: crate::audit::Audit::default(),
             statistics: Statistics::default(),

@@ -12,7 +12,7 @@ use axum::response::{IntoResponse, Response as HttpResponse};
 use postroad_api::{Discard, InheritedSettings, Proposal, ask};
 use postroad_model::definition::{Noun, Plain, PolicySettings};
 use postroad_model::fields::{self, Members};
-use postroad_model::inherit::{Inheritance, Inherits};
+use postroad_model::inherit::{Inheritance, Inherits, differing};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::json;
@@ -131,9 +131,15 @@ pub(super) async fn replaced<S: Inherits>(
     name: &str,
     body: &Members,
 ) -> ApiResult<S> {
-    let inherited = app.admin.unrestricted().ask(ask::inherited(S::NOUN, matched.to_owned())).await?;
-    let base = fields::merge(&S::default(), &inherited.settings).map_err(|_| ApiError::internal())?;
-    patched(name, &base, Inheritance::default(), body)
+    // An application that embeds the HTTP interface may bring defaults of its own.
+    let embedded = S::defaults(&app.info.defaults);
+    let (base, own) = if *embedded == S::default() {
+        let inherited = app.admin.unrestricted().ask(ask::inherited(S::NOUN, matched.to_owned())).await?;
+        (fields::merge(embedded, &inherited.settings).map_err(|_| ApiError::internal())?, Default::default())
+    } else {
+        (embedded.clone(), differing(embedded, &S::default()))
+    };
+    patched(name, &base, Inheritance { own, ..Inheritance::default() }, body)
 }
 
 /// The settings of a PATCH: those in the body become the destination's own, and `null` lets it inherit one again.

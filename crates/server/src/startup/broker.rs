@@ -31,7 +31,7 @@ use postroad_api::Reload;
 use postroad_config::{Config, Listener, Protocol, StorageSettings};
 use postroad_durable::{Dial, DurableEngine, Reading, Setup};
 use postroad_engine::RemoteRequest;
-use postroad_journal::{Event, Options};
+use postroad_journal::{Event, Options, Recovered};
 use postroad_model::id::BrokerId;
 use std::future::Future;
 use std::net::{SocketAddr, ToSocketAddrs};
@@ -137,6 +137,7 @@ pub(crate) fn setup(config: &Config, clock: Clock) -> Setup {
 pub struct Broker {
     id: BrokerId,
     addresses: Vec<(Protocol, SocketAddr)>,
+    recovered: Recovered,
     admin: AdminHandle,
     reloads: Option<mpsc::Receiver<ReloadCall>>,
     logins: Logins,
@@ -236,10 +237,11 @@ impl Broker {
         let operators = (operators, audit_writer);
         let threads =
             spawn_threads(config, engine_thread, bound, engine_task, (reactor, dials), operators, report)?;
-        tracing::info!(broker = %config.broker.name, frames = recovered.frames, took_ms = clock.mono(), "started");
+        tracing::info!(broker = %config.broker.name,  frames = recovered.frames, took_ms = clock.mono(), "started");
         Ok(Self {
             id,
             addresses,
+            recovered,
             admin,
             reloads: Some(reloads),
             logins,
@@ -266,6 +268,12 @@ impl Broker {
     #[must_use]
     pub fn admin(&self) -> AdminHandle {
         self.admin.clone()
+    }
+
+    /// Findings from opening the journal.
+    #[must_use]
+    pub const fn recovered(&self) -> &Recovered {
+        &self.recovered
     }
 
     /// Applies the definitions, users and certificates of a configuration that was read again. The answer names what needs a start.

@@ -4,7 +4,7 @@ use crate::ServeError;
 use crate::clock::Clock;
 use crate::startup::broker::setup;
 use crate::startup::storage::{Storage, StorageError, refused};
-use postroad_api::ask;
+use postroad_api::{StatusView, ask};
 use postroad_config::Config;
 use postroad_durable::StopMark;
 use postroad_engine::Engine;
@@ -51,6 +51,14 @@ pub fn leave_cluster(folder: &Path) -> Result<(), ServeError> {
     let written = crate::auth::link_files::LinkFiles::of(&config).write(&common.link_files);
     written.map_err(|source| StorageError::Folder { folder: config.data_dir, source })?;
     Ok(())
+}
+
+/// Reads the data in `folder` as a start would, and changes nothing. What the broker would be.
+///
+/// # Errors
+/// [`StorageError`] if this version could not start with it.
+pub fn check_data(folder: &Path) -> Result<StatusView, StorageError> {
+    Ok(look(folder)?.status())
 }
 
 /// Replays the journal in `folder`, and changes nothing.
