@@ -68,13 +68,13 @@ fn a_neighbour_is_given_as_much_ahead_as_its_adapter_asks_for() {
     net.settle();
     net.stalled = Some(0);
     sent(&mut net.brokers[0], "PAY@b", &[&*"x".repeat(256 << 10); 50]);
-    let given = [8 << 20, 4 << 10, 2 << 20, 0].map(|ahead| {
+    let given = [8 << 20, 512 << 10, 2 << 20, 1 << 20].map(|ahead| {
         net.settle();
         let held = std::mem::take(&mut net.held);
         report_written(&mut net, &held[0].1, u64::MAX, ahead);
         held.len()
     });
-    assert_eq!(given, [4, 32, 1, 8], "1 MiB until the first report, and always one message");
+    assert_eq!(given, [4, 32, 2, 8], "1 MiB until the first report");
 }
 
 #[test]

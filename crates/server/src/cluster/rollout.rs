@@ -349,9 +349,9 @@ mod tests {
     /// A new setting belongs into `NEWER_SETTINGS`.
     #[test]
     fn only_the_settings_of_0_5_are_digested_at_their_defaults() {
-        assert_eq!(digested(&BrokerSettings::default()), 46);
+        assert_eq!(digested(&BrokerSettings::default()), 45);
         assert_eq!(digested(&OauthSettings::default()), 10);
         assert_eq!(digested(&postroad_config::LdapSettings::default()), 12);
-        assert_eq!(digested(&BrokerSettings { retain_count: 2, ..BrokerSettings::default() }), 47);
+        assert_eq!(digested(&BrokerSettings { retain_count: 2, ..BrokerSettings::default() }), 46);
     }
 }

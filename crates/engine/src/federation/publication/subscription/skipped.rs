@@ -139,10 +139,6 @@ pub(super) fn is_tracking(state: &State) -> bool {
         && !state.federation.is_leaf()
 }
 
-fn can_store(state: &State) -> bool {
-    !state.runtime.disk.is_full
-}
-
 /// Whether the table has the current entries of a broker, or will never have any again.
 fn is_heard(state: &mut State, broker: BrokerId) -> bool {
     let federation = &mut state.federation;
@@ -179,7 +175,7 @@ pub(super) fn set(storage: &mut Storage, id: &Arc<str>, needs: &BTreeSet<Need>) 
         shared.skipped.doubted.extend(is_heard.then_some((key, since)));
         shared.undecided.extend((**id != *UNKNOWN && (is_heard || is_there)).then(|| Arc::clone(id)));
     }
-    if !changes.is_empty() && !can_store(state) {
+    if !changes.is_empty() && state.runtime.disk.is_full {
         state.federation.publications.shared.skipped.review = Review::Due;
         return;
     }
@@ -221,9 +217,9 @@ fn next_publication(state: &State) -> EventId {
 /// Keeps the needs behind the rosters up to date. Returns true if the caller must review all subscriptions.
 pub(super) fn follow_rosters(storage: &mut Storage, is_tick: bool) -> bool {
     let state = &mut storage.state;
-    if !is_tracking(state) || !can_store(state) {
+    if !is_tracking(state) || state.runtime.disk.is_full {
         state.federation.publications.shared.skipped.review = Review::Due;
-        if can_store(state) {
+        if !state.runtime.disk.is_full {
             set_tracked(storage, false);
         }
         return false;
