@@ -143,7 +143,7 @@ impl Broker {
         if let (Some(selector), Some(conn)) = (&selector, self.clients.conns.get(&conn)) {
             selector.count_in(&[&self.storage.state.runtime.selectors, &conn.selectors]);
         }
-        let mut asked = None;
+        let (mut asked, mut leftover) = (None, None);
         let (store, address, topics) = match &spec.source {
             ConsumerSource::Temporary(wanted) => {
                 (self.create_temporary(conn, *wanted).ok_or_else(connection_gone)?, None, None)
@@ -152,15 +152,13 @@ impl Broker {
                 let address = &*self.address_meant(conn, address);
                 let right = if spec.browse { Right::Browse } else { Right::Receive };
                 asked = self.check_address(conn, address, right)?;
+                leftover = upgrade::resume_subscription(self, conn, spec, &address.name)?;
                 let adopted = durable_alias::address_of_object(self, conn, address, spec);
                 self.source_at(conn, adopted.as_ref().unwrap_or(address), spec)?
             }
             ConsumerSource::Composite(_) => {
-                return Err(Refusal::new(
-                    Code::NotSupported,
-                    "source",
-                    "this consumer type supports only one destination",
-                ));
+                let text = "this consumer type supports only one destination";
+                return Err(Refusal::new(Code::NotSupported, "source", text));
             }
         };
         self.storage.state.check_temporary_owner(store, conn, self.name_of_user(conn))?;
@@ -178,7 +176,9 @@ impl Broker {
             )?,
             false => None,
         };
+        let store = leftover.map_or(store, |key| self.storage.state.objects[&key].store);
         let place = match (of_network, topics) {
+            _ if let Some(key) = leftover => self.take_over(key).map(|()| Place::Object(key))?,
             (Some(queue), _) => Place::Network(queue),
             (None, Some(filter)) => Place::Object(topic::subscribe::subscription_to(
                 self,

@@ -65,7 +65,7 @@ pub(crate) use peer::connection::on_connection_lost;
 
 // Changes that neighbours may have to be told.
 pub(crate) use peer::activemq::on_temporary_changed;
-pub(crate) use publication::forward::{is_withheld_from, on_filter_changed, on_streams_changed};
+pub(crate) use publication::forward::{is_stopped_at_either_end, on_filter_changed, on_streams_changed};
 pub(crate) use routing::demand::on_demand_changed;
 pub(crate) use routing::interest::{on_channel_changed, on_subscribers_changed};
 pub(crate) use routing::wildcards::on_wildcards_changed;
@@ -92,7 +92,7 @@ pub(crate) use flow::transit::{create_expiry_queue, create_transit_queue};
 
 // A join forwards to another broker, through a transmission queue of its own.
 pub(crate) use flow::joins::{
-    can_reach, check_via, join_backlog_on_link, join_queue, open_join_queue, why_join_waits,
+    can_reach, check_via, join_backlog_on_link, join_of, join_queue, open_join_queue, why_join_waits,
 };
 pub(crate) use publication::custody::open_kept_queue;
 
@@ -644,13 +644,19 @@ pub(crate) struct FilteredLink<'s> {
     pub(crate) name: &'s str,
     /// `None` until the peer's name is known.
     pub(crate) peer: Option<&'s str>,
+    pub(crate) is_enabled: bool,
     pub(crate) limits: &'s LinkLimits,
 }
 
 /// All links with filters.
 pub(crate) fn filtered_links(state: &State) -> impl Iterator<Item = FilteredLink<'_>> {
     let links = state.federation.peers.links.values().filter(|link| !link.limits.admits_all());
-    links.map(|link| FilteredLink { name: &link.name, peer: link.neighbour_name(), limits: &link.limits })
+    links.map(|link| FilteredLink {
+        name: &link.name,
+        peer: link.neighbour_name(),
+        is_enabled: link.settings.enabled,
+        limits: &link.limits,
+    })
 }
 
 /// Gives a link the warning that it carries virtual topics without their queues.

@@ -10,13 +10,7 @@ use std::sync::Arc;
 const HIDDEN_TOPIC: &str = "$drain";
 
 /// A subscription's messages have the ids of publications. So the message is published under a topic that no filter matches.
-pub(crate) fn inject(
-    broker: &mut Broker,
-    queue: StoreKey,
-    body: BodyId,
-    facts: &Facts,
-    topic: Option<Arc<str>>,
-) {
+pub(crate) fn inject(broker: &mut Broker, queue: StoreKey, body: BodyId, facts: &Facts, extra: Extra) {
     if let Some(object) = broker.storage.state.stores[queue].backlog_of {
         broker.storage.leave_group(broker.storage.state.objects[&object].reader);
     }
@@ -24,8 +18,7 @@ pub(crate) fn inject(
     let log = broker.storage.topic_log();
     broker.storage.prove_identity(log);
     let id = broker.store_event(log, body, facts, Some(Arc::new(hidden)));
-    let event =
-        broker.storage.state.event(id, body, facts, Some(Arc::new(Extra { topic, ..Extra::default() })));
+    let event = broker.storage.state.event(id, body, facts, Some(Arc::new(extra)));
     let after = broker.storage.work.step_under_way();
     broker.storage.copy_into(queue, event, after, facts.durable);
 }

@@ -7,7 +7,8 @@ use super::meaning::{linked, play};
 use super::network::Network;
 use super::script::{check, continue_with};
 use super::topic_filters::excluding;
-use crate::Migration;
+use super::xa::{order, xid};
+use crate::{Migration, XaOrder};
 use postroad_model::definition::{DestinationPattern, LinkSettings};
 use postroad_model::settings::NamedObjectSettings;
 use postroad_record::{Fact, Record};
@@ -81,7 +82,6 @@ fn a_subscription_keeps_a_selector_that_new_ones_may_not_have() {
 
 #[test]
 fn a_subscription_to_a_name_with_a_query_moves_with_its_backlog_whatever_step_is_the_last() {
-    // The retained publication puts the subscription into `$topics`; the other one is a position in its channel.
     for (before, backlog) in
         [("", "2 3"), ("publish topic://news?x=1 0{retain}", "2 3"), ("restart checkpoint", "2 3")]
     {
@@ -135,21 +135,40 @@ fn without_the_dialect_a_query_stays_part_of_a_name() {
 }
 
 #[test]
-fn a_backlog_that_a_selector_has_yet_to_read_stays_as_a_leftover() {
+fn a_backlog_that_a_prepared_transaction_holds_is_consumed_from_a_leftover() {
     let mut broker = check(
-        "consume A topic://news?x=1 durable=S conn=app selector=\"k = 1\"
-         cut app
-         publish topic://news?x=1 1{k=1} 2{k=2}",
+        "consume A topic://news?x=1 durable=S conn=A
+         publish topic://news?x=1 1 2
+         got A = 1 2
+         begin T by=A",
     );
+    let (txn, accepted) =
+        (broker.txns["T"].number.unwrap(), vec![(broker.consumers["A"].consumer.unwrap(), 0, 0)]);
+    order(&mut broker, XaOrder::End { xid: xid(), txn, accepted });
+    order(&mut broker, XaOrder::Prepare { xid: xid(), stamp: 7 });
     start_after(&mut broker, "0.4");
     assert_eq!(migrate(&mut broker, true), ["literal-names subscription S"]);
-    assert_eq!(broker.engine.state().facts.leftovers.len(), 1);
     continue_with(
         &mut broker,
-        "publish topic://news 3{k=1} 4{k=2}
-         consume B topic://news durable=S conn=app selector=\"k = 1\"
-         got B = 3",
+        "publish topic://news 3\nconsume B topic://news durable=S conn=A\ngot B = 2*1",
     );
+    order(&mut broker, XaOrder::RollBack(xid()));
+    continue_with(
+        &mut broker,
+        "got B = 1*1\nack B 1 2\ncut A\nconsume C topic://news durable=S conn=A\ngot C = 3\nwait 1000",
+    );
+    assert_eq!(broker.engine.state().objects.len(), 1);
+}
+
+#[test]
+fn a_client_of_another_dialect_keeps_its_topic_and_its_backlog() {
+    for (topic, moved) in [("faq/why?", 0), ("news?x=1", 1)] {
+        let consume = format!("consume A topic://{topic} durable=S conn=app credit=9");
+        let mut broker = check(&format!("{consume}\ncut app\npublish topic://{topic} 1 2"));
+        start_after(&mut broker, "0.4");
+        assert_eq!(migrate(&mut broker, true).len(), moved);
+        continue_with(&mut broker, &format!("{consume}\npublish topic://{topic} 3\ngot A = 1..3"));
+    }
 }
 
 #[test]
@@ -167,6 +186,34 @@ fn queued_publications_that_a_filter_now_stops_become_dead_letters() {
 }
 
 #[test]
+fn queued_publications_that_the_peer_would_discard_become_dead_letters() {
+    let mut net = linked(&[(0, 1)]);
+    play(&mut net, "b: consume S topic://t/# durable=S credit=99\npass 2");
+    enable(&mut net.brokers[0], "b", false);
+    play(&mut net, "a: publish topic://t/x 1; publish topic://t/secret 2 3");
+    restart_after(&mut net, "0.4");
+    migrate(&mut net.brokers[0], false);
+    net.link(1, "a", 0, excluding("t/secret"));
+    enable(&mut net.brokers[0], "b", true);
+    play(&mut net, "pass 40\nb: got S = 1\na: stored DLQ = 2 3");
+}
+
+#[test]
+fn a_filter_stops_a_channel_at_once_and_its_older_backlog_becomes_dead_letters() {
+    let mut net = linked(&[(0, 1)]);
+    define(&mut net, 0, "t", Some(true), None);
+    define(&mut net, 1, "t", None, Some(true));
+    play(&mut net, "b: object t::reader\npass 8");
+    enable(&mut net.brokers[0], "b", false);
+    play(&mut net, "a: publish t 1..300");
+    restart_after(&mut net, "0.4");
+    migrate(&mut net.brokers[0], false);
+    net.link(0, "b", 1, excluding("t"));
+    play(&mut net, "pass 1\na: publish t 301\npass 40\na: stored DLQ = 1..300\nb: stored t =");
+    assert_eq!(net.brokers[0].engine.state().joins.len(), 0);
+}
+
+#[test]
 fn the_backlog_of_a_channel_that_a_rule_now_switches_off_becomes_dead_letters() {
     for is_full in [false, true] {
         let mut net = linked(&[(0, 1)]);
@@ -181,7 +228,10 @@ fn the_backlog_of_a_channel_that_a_rule_now_switches_off_becomes_dead_letters() 
         restart_after(&mut net, "0.6");
         migrate(&mut net.brokers[0], false);
         enable(&mut net.brokers[0], "b", true);
-        play(&mut net, "pass 8\na: queue DLQ capacity=0\npass 40\na: stored DLQ = 1..3\nb: stored t =");
+        play(
+            &mut net,
+            "pass 8\na: publish t 4\npass 8\na: queue DLQ capacity=0\npass 40\na: stored DLQ = 1..3\nb: stored t =",
+        );
         assert_eq!(net.brokers[0].engine.state().joins.len(), 0);
     }
 }
@@ -214,7 +264,11 @@ fn a_link_that_includes_a_virtual_topic_without_its_queues_gets_a_warning() {
         restart_after(&mut net, "0.3");
         let expected: &[&str] = if is_warned { &["virtual-topic-rule link b"] } else { &[] };
         assert_eq!(migrate(&mut net.brokers[0], false), expected);
-        play(&mut net, "pass 8");
-        assert_eq!(net.brokers[0].engine.status().links_warned.len(), usize::from(is_warned));
+        for _start in 0..2 {
+            play(&mut net, "pass 8");
+            assert_eq!(net.brokers[0].engine.status().links_warned.len(), usize::from(is_warned));
+            net.crash(0);
+            migrate(&mut net.brokers[0], false);
+        }
     }
 }

@@ -12,11 +12,11 @@ use postroad_model::message::Incoming;
 use postroad_model::settings::{BrokerSettings, Limit, UserLimits};
 use postroad_testkit::proves;
 
-fn xid() -> Xid {
+pub(super) fn xid() -> Xid {
     Xid { format: 1, global: vec![2], branch: vec![3] }
 }
 
-fn order(broker: &mut Broker, order: XaOrder) {
+pub(super) fn order(broker: &mut Broker, order: XaOrder) {
     let conn = ConnId(broker.conn("A"));
     broker.send(Command::Xa { conn, tag: 0, order: Box::new(order) });
 }

@@ -1,15 +1,18 @@
 //! Messages that waited for a link at the upgrade, and that today's rules would discard.
 
 use crate::broker::Broker;
+use crate::channel::switch_off::Switch;
 use crate::federation;
-use crate::join::forward::join_backlog;
+use crate::join::Join;
+use crate::message::transit;
 use crate::state::State;
-use crate::store::dead_letter::Cause;
-use crate::store::event_log::{Entry, Hold};
-use postroad_model::id::{EventId, JoinKey, StoreKey};
+use crate::store::event_log::Hold;
+use postroad_model::id::{EventId, StoreKey};
 use postroad_model::refusal::Code;
-use postroad_record::{Component, StoredEvent};
+use postroad_record::StoredEvent;
 
+/// Messages that become dead letters in one turn.
+const PER_TURN: usize = 256;
 const BARRED: &str = "the message was queued for a peer before the upgrade, and a link filter, ACL entry or interest setting now \
     keeps it from that peer";
 
@@ -19,7 +22,7 @@ fn is_older(state: &State, event: &StoredEvent) -> bool {
 
 /// Whether a message's id is unique at this broker only, as release 0.2 allowed. Other brokers must not take it for a duplicate.
 pub(crate) fn has_local_id(state: &State, event: &StoredEvent) -> bool {
-    state.facts.upgrade.is_some_and(|upgrade| upgrade.from < 3) && is_older(state, event)
+    super::is_from_before(state, 3) && is_older(state, event)
 }
 
 /// Makes a dead letter of a queued publication that may no longer cross its link, if it is older than the upgrade. Returns whether it is.
@@ -31,49 +34,37 @@ pub(crate) fn dead_letter_publication(broker: &mut Broker, queue: StoreKey, even
     is_older
 }
 
-/// The same for the whole backlog of a join that may no longer forward its channel. Returns false if the join must not be deleted yet,
-/// because the dead-letter queue is full or a message is being read.
-///
-/// It takes one turn however long the backlog is: the link would send what is left.
-pub(crate) fn dead_letter_join_backlog(broker: &mut Broker, join: JoinKey) -> bool {
-    if !has_older_backlog(broker.state(), join) {
-        return true;
-    }
-    while broker.run_join(join) {
-        broker.storage.work.end_long_step();
-    }
-    let Some(queue) = federation::join_queue(broker.state(), join) else { return true };
-    let entries = broker.state().stores[queue].log.from(0);
-    let (in_doubt, waiting): (Vec<_>, Vec<_>) = entries
-        .map(|entry| (entry.event().id, matches!(entry.hold(), Hold::Given(_))))
-        .partition(|(_, is_given)| *is_given);
-    for (id, _) in waiting {
-        broker.dead_letter_from_queue(queue, id, Code::NotAuthorized, BARRED);
-        broker.storage.work.end_long_step();
-    }
-    let state = broker.state();
-    state.stores[queue].log.len() == in_doubt.len() as u64
-        && join_backlog(state, join) == 0
-        && in_doubt.into_iter().all(|(id, _)| dead_letter_copy(broker, join, queue, id))
+/// Whether a queue may hold messages for which [`is_barred`] is true.
+pub(crate) fn has_older_message(state: &State, queue: StoreKey) -> bool {
+    state.facts.upgrade.is_some()
+        && state.stores[queue].log.first().is_some_and(|it| is_older(state, it.event()))
 }
 
-fn has_older_backlog(state: &State, join: JoinKey) -> bool {
-    let queued = federation::join_queue(state, join).and_then(|queue| state.stores[queue].log.first());
-    let unread = || state.stores[state.joins.get(&join)?.source].log.first_from(state.join_position(join));
-    queued.or_else(unread).is_some_and(|entry: &Entry| is_older(state, entry.event()))
+/// Whether a message from before the upgrade may no longer go to the peer whose interest it was queued for. The peer's filters count
+/// too, because the peer would discard it.
+pub(crate) fn is_barred(state: &State, queue: StoreKey, event: &StoredEvent) -> bool {
+    let join = is_older(state, event).then(|| state.joins.get(&federation::join_of(state, queue)?)).flatten();
+    let Some((join, peer)) = join.and_then(|it| Some((it, it.interested.as_deref()?))) else { return false };
+    let topic = transit::topic_of(event).map_or(&*join.settings.source, |topic| topic);
+    Switch::Send.is_off(state, &state.stores[join.source])
+        || federation::is_stopped_at_either_end(state, peer, topic)
 }
 
-/// The peer may or may not have a message that is in doubt. It leaves its queue with the join, in the same step.
-fn dead_letter_copy(broker: &mut Broker, join: JoinKey, queue: StoreKey, id: EventId) -> bool {
-    let state = broker.state();
-    let component = Component::Join(&state.joins[&join].name).into();
-    let cause = Cause {
-        code: Code::NotAuthorized,
-        text: BARRED.to_owned(),
-        component,
-        named_object: None,
-        annotations: None,
-    };
-    let target = state.settings.dead_letter_queue.clone();
-    broker.dead_letter_copy(queue, id, &target, &cause)
+/// Whether a join that may no longer forward its channel has a backlog for [`dead_letter_backlog`].
+pub(crate) fn has_older_backlog(state: &State, join: &Join) -> bool {
+    let unread = state.stores[join.source].log.first_from(state.join_position(join.key));
+    federation::join_queue(state, join.key).is_some_and(|queue| has_older_message(state, queue))
+        || unread.is_some_and(|entry| is_older(state, entry.event()))
+        // The events that it has queued since the upgrade have a later time.
+        || (join.is_leftover() && state.facts.upgrade.is_some())
+}
+
+/// Makes dead letters of some of the messages that wait in a join's queue. Returns whether more wait.
+pub(crate) fn dead_letter_backlog(broker: &mut Broker, queue: StoreKey) -> bool {
+    let waiting = broker.state().stores[queue].log.from(0).filter(|it| matches!(it.hold(), Hold::Ready));
+    let ids: Vec<EventId> = waiting.map(|it| it.event().id).take(PER_TURN).collect();
+    for id in &ids {
+        broker.dead_letter_from_queue(queue, *id, Code::NotAuthorized, BARRED);
+    }
+    ids.len() == PER_TURN
 }

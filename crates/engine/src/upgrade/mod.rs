@@ -10,19 +10,24 @@ mod backlogs;
 mod report;
 mod subscriptions;
 
-pub(crate) use backlogs::{dead_letter_join_backlog, dead_letter_publication, has_local_id};
+pub(crate) use backlogs::{
+    dead_letter_backlog, dead_letter_publication, has_local_id, has_older_backlog, has_older_message,
+    is_barred,
+};
 pub use report::Migration;
 pub(crate) use report::Report;
-pub(crate) use subscriptions::is_stored_selector;
+pub(crate) use subscriptions::{is_stored_selector, resume_subscription};
 
 use crate::broker::Broker;
 use crate::state::State;
 use crate::storage::Storage;
+use postroad_model::definition::Noun;
 use postroad_model::id::WallMs;
+use postroad_model::pattern;
 use postroad_model::release::COMPATIBILITY;
-use postroad_record::{Fact, Record, Upgrade};
+use postroad_record::{Fact, MadeBy, Record, Upgrade};
 
-/// The record level that a start gives all data.
+/// The record level that a start gives all data. Every release that can be a member of the same cluster reads it.
 const LEVEL: u8 = 5;
 /// The first release that reads that level.
 pub(crate) const OLDEST_READER: &str = "0.7";
@@ -37,6 +42,11 @@ fn release_of(state: &State) -> u8 {
         None if is_of_0_2(state) => 2,
         None => 3,
     }
+}
+
+/// Whether the data was migrated from the rules of a release before this minor version.
+fn is_from_before(state: &State, minor: u8) -> bool {
+    state.facts.upgrade.is_some_and(|upgrade| upgrade.from < minor)
 }
 
 /// Whether release 0.1 or 0.2 has created the data.
@@ -63,19 +73,37 @@ pub(crate) fn begin(storage: &mut Storage, started: WallMs) {
         }
         storage.record_fact(Fact::Upgraded(Some(Upgrade { from, until })));
         storage.state.runtime.migration = Report::before_file(&storage.state, from);
+        if from < 5 {
+            convert_patterns(storage);
+        }
     } else if storage.state.facts.behaviour.is_none() {
         record_current(storage);
     }
 }
 
+/// Gives effect to the file's link filters and ACL entries at once. A cluster's links connect before it applies the file.
+fn convert_patterns(storage: &mut Storage) {
+    let of_file = storage.state.definitions.iter().filter(|((noun, _), it)| {
+        matches!(noun, Noun::Link | Noun::Authority) && it.made_by == MadeBy::Configuration
+    });
+    let converted =
+        of_file.filter_map(|((_, name), it)| Some((name.clone(), pattern::converted(&it.definition)?)));
+    for (name, definition) in converted.collect::<Vec<_>>() {
+        storage.record(Record::Defined { name, definition, made_by: MadeBy::Configuration }, true);
+    }
+}
+
 /// Completes the migration, and returns the objects that it affects. See [`Engine::migrate`](crate::Engine::migrate).
 pub(crate) fn finish(broker: &mut Broker, has_activemq_dialect: bool) -> Vec<Migration> {
+    if is_from_before(broker.state(), 4) {
+        report::warn_of_virtual_queues(&mut broker.storage.state);
+    }
     let from = release_of(broker.state());
     if from >= CURRENT {
         return Vec::new();
     }
     let mut report = std::mem::take(&mut broker.storage.state.runtime.migration);
-    report.add_after_file(&mut broker.storage.state, from, has_activemq_dialect);
+    report.add_after_file(broker.state(), from, has_activemq_dialect);
     if from < 5 && has_activemq_dialect {
         subscriptions::rebind_all(broker, &mut report);
     }

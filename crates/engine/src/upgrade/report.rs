@@ -14,6 +14,8 @@ use postroad_selector::Selector;
 use serde::Serialize;
 use std::collections::BTreeMap;
 
+const NO_VIRTUAL_QUEUES: &str = "the link forwards virtual topics but not their consumer queues, which then miss publications: include the queues Consumer.>";
+
 /// The effect of one change of behaviour on one object.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Migration {
@@ -59,7 +61,7 @@ impl Report {
     }
 
     /// Adds the effects that depend on the file.
-    pub(super) fn add_after_file(&mut self, state: &mut State, from: u8, has_activemq_dialect: bool) {
+    pub(super) fn add_after_file(&mut self, state: &State, from: u8, has_activemq_dialect: bool) {
         if from < 5 {
             self.add_selectors(state);
         }
@@ -124,20 +126,21 @@ impl Report {
         }
     }
 
-    fn add_links(&mut self, state: &mut State, from: u8) {
-        let mut warnings = Vec::new();
+    fn add_links(&mut self, state: &State, from: u8) {
+        let has_enabled = |peer| federation::filtered_links(state).any(|it| it.peer == peer && it.is_enabled);
         for link in federation::filtered_links(state) {
             if from < 3 && !link.limits.include.is_empty() {
                 let effect = "'include' now also limits what this broker accepts: list the destinations of both directions";
                 self.add("inbound-include", Noun::Link, link.name, effect.to_owned());
             }
-            if from < 4 && state.settings.has_virtual_topics && lacks_virtual_queues(link.limits) {
-                let effect = "the link forwards virtual topics but not their consumer queues, which then miss publications: \
-                    include the queues Consumer.>";
-                self.add("virtual-topic-rule", Noun::Link, link.name, effect.to_owned());
-                warnings.push((link.name.to_owned(), effect));
+            if from < 4 && lacks_virtual_queues(state, link.limits) {
+                self.add("virtual-topic-rule", Noun::Link, link.name, NO_VIRTUAL_QUEUES.to_owned());
             }
-            if let barred @ 1.. = link.peer.map_or(0, |peer| count_barred(state, peer)) {
+            if let barred @ 1.. = link
+                .peer
+                .filter(|_| link.is_enabled || !has_enabled(link.peer))
+                .map_or(0, |peer| count_barred(state, peer))
+            {
                 let is_respelt =
                     self.0.contains_key(&("pattern-spellings", Noun::Link, link.name.to_owned()));
                 let change = if is_respelt { "pattern-spellings" } else { "peer-include" };
@@ -146,14 +149,19 @@ impl Report {
                 self.add(change, Noun::Link, link.name, effect);
             }
         }
-        for (link, text) in warnings {
-            federation::warn_of_virtual_queues(state, &link, text);
-        }
+    }
+}
+
+/// Warns at the links that carry virtual topics without their queues. Releases before 0.4 needed only the topics.
+pub(super) fn warn_of_virtual_queues(state: &mut State) {
+    let links = federation::filtered_links(state).filter(|link| lacks_virtual_queues(state, link.limits));
+    for link in links.map(|link| link.name.to_owned()).collect::<Vec<_>>() {
+        federation::warn_of_virtual_queues(state, &link, NO_VIRTUAL_QUEUES);
     }
 }
 
 /// Whether `include` admits virtual topics of the default rule, and none of their queues.
-fn lacks_virtual_queues(limits: &LinkLimits) -> bool {
+fn lacks_virtual_queues(state: &State, limits: &LinkLimits) -> bool {
     let included = || limits.include.iter().chain(&limits.r#static);
     let names_topic =
         included().any(|it| it.kind == DestinationKind::Topic && it.pattern.contains("VirtualTopic."));
@@ -163,7 +171,7 @@ fn lacks_virtual_queues(limits: &LinkLimits) -> bool {
         included().any(|it| it.kind == DestinationKind::Queue && it.pattern.starts_with("Consumer."));
     let has_queue = names_queue
         || limits.crossing(DestinationKind::Queue, "Consumer.x.VirtualTopic.x") != Crossing::Never;
-    has_topic && !has_queue
+    state.settings.has_virtual_topics && has_topic && !has_queue
 }
 
 /// The queued publications and events that filters keep from a peer.
@@ -177,5 +185,5 @@ fn count_barred(state: &State, peer: &str) -> usize {
             .from(0)
             .map(|it| transit::topic_of(it.event()).map_or(&*join.settings.source, |topic| topic))
     });
-    topics.filter(|topic| federation::is_withheld_from(state, peer, topic)).count()
+    topics.filter(|topic| federation::is_stopped_at_either_end(state, peer, topic)).count()
 }

@@ -12,8 +12,9 @@ use postroad_model::address::Kind;
 use postroad_model::definition::Noun;
 use postroad_model::dialect::{Dialect, Names};
 use postroad_model::id::ObjectKey;
+use postroad_model::refusal::Refusal;
 use postroad_model::settings::NamedObjectSettings;
-use postroad_record::{MadeBy, Owner, StoredEvent};
+use postroad_record::{Extra, MadeBy, Owner, StoredEvent};
 use postroad_selector::Selector;
 
 const CHANGE: &str = "literal-names";
@@ -28,19 +29,56 @@ pub(crate) fn is_stored_selector(
     let (state, ConsumerSource::Address(address)) = (broker.state(), &spec.source) else { return false };
     let native = address.object.as_ref().zip(state.channels.get(address.name.as_str()));
     let native = native.and_then(|(name, channel)| state.find_object(*channel, &Owner::Native, name));
-    let durable = || {
-        let name = spec.durable.as_ref()?;
-        match &spec.sharing {
-            Some(sharing) if sharing.global => state.find_durable(&Owner::Global, &sharing.name),
-            sharing => {
-                let owner = Owner::Client(broker.clients.conns.get(&conn)?.client.id.clone());
-                state.find_durable(&owner, sharing.as_ref().map_or(name, |it| &it.name))
-            }
-        }
-    };
-    native.or_else(durable).map(|key| &state.objects[&key]).is_some_and(|object| {
+    native.or_else(|| durable_of(broker, conn, spec)).map(|key| &state.objects[&key]).is_some_and(|object| {
         [&object.settings.selector, &object.bound].iter().any(|it| it.as_deref() == Some(selector.source()))
     })
+}
+
+/// The existing durable subscription that a consumer names.
+fn durable_of(broker: &Broker, conn: ConnId, spec: &ConsumerSpec) -> Option<ObjectKey> {
+    let name = spec.durable.as_ref()?;
+    let owner = match &spec.sharing {
+        Some(sharing) if sharing.global => Owner::Global,
+        _ => Owner::Client(broker.clients.conns.get(&conn)?.client.id.clone()),
+    };
+    broker.state().find_durable(&owner, spec.sharing.as_ref().map_or(name, |it| &it.name))
+}
+
+/// Keeps a consumer from losing a backlog to [`rebind_all`], which can't know in which dialect a client names its topic.
+///
+/// The subscription follows a topic that differs only by its options. Returns a leftover that the consumer must finish first.
+pub(crate) fn resume_subscription(
+    broker: &mut Broker,
+    conn: ConnId,
+    spec: &ConsumerSpec,
+    topic: &str,
+) -> Result<Option<ObjectKey>, Refusal> {
+    let key = super::is_from_before(broker.state(), 5).then(|| durable_of(broker, conn, spec)).flatten();
+    let Some(key) = key else { return Ok(None) };
+    let (state, object) = (broker.state(), &broker.state().objects[&key]);
+    let (owner, name, stored) = (object.owner.clone(), object.name.clone(), topic_of(state, object));
+    if without_options(stored) != without_options(topic) {
+        return Ok(None);
+    }
+    state.check_claim(key, broker.user_of(conn))?;
+    if stored != topic && state.consumer_of(key).is_none() {
+        state.check_disk(&name)?;
+        let effect = rebind(broker, key, topic);
+        tracing::info!(
+            subscription = name,
+            effect,
+            "a subscription follows its client's spelling of the topic"
+        );
+    }
+    let mut leftovers = leftover::before(broker.state(), Noun::Subscription, &name, &name).into_iter();
+    Ok(leftovers.find(|key| {
+        broker.state().objects[key].owner == owner && leftover::backlog_of(broker.state(), *key) > 0
+    }))
+}
+
+/// A name such as `news?x=1` without the part from `?` on. In `why?`, the sign belongs to the name.
+fn without_options(topic: &str) -> &str {
+    topic.split_once('?').filter(|(_, query)| query.contains('=')).map_or(topic, |(name, _)| name)
 }
 
 /// In ActiveMQ's dialect, a topic's name ends at `?`. Moves each client's subscription to a name such as `news?x=1` to the topic that
@@ -52,7 +90,7 @@ pub(super) fn rebind_all(broker: &mut Broker, report: &mut Report) {
     let moved: Vec<(ObjectKey, String)> = of_clients
         .filter(|object| leftover::object_of(state, object.key).is_none())
         .filter_map(|object| {
-            let stored = Some(topic_of(state, object)).filter(|topic| topic.contains('?'))?;
+            let stored = Some(topic_of(state, object)).filter(|topic| without_options(topic) != *topic)?;
             let (mut sources, _) = names.sources(stored, Some(Kind::Topic)).ok()?;
             Some((object.key, sources.pop()?.address.name))
         })
@@ -97,14 +135,16 @@ fn rebind(broker: &mut Broker, key: ObjectKey, topic: &str) -> String {
     broker.storage.leave_group(reader);
     let effect = if let Some(backlog) = backlog_of(broker.state(), key) {
         for (event, topic) in &backlog {
-            inject(broker, queue, event.body, &Facts::of(event), Some(topic.clone()));
+            let extra =
+                Extra { topic: Some(topic.clone()), ..event.extra.as_deref().cloned().unwrap_or_default() };
+            inject(broker, queue, event.body, &Facts::of(event), extra);
             broker.storage.work.end_long_step();
         }
         broker.delete_object_now(key);
         format!("it moves to the topic '{topic}', with its {} messages", backlog.len())
     } else if leftover::keep(broker, key, Noun::Subscription, &name) {
         format!(
-            "it moves to the topic '{topic}', and its backlog stays in the subscription '{}'",
+            "it moves to the topic '{topic}'; its client first receives the backlog from '{}', and must then subscribe again",
             leftover::name_of(key)
         )
     } else {
@@ -117,14 +157,15 @@ fn rebind(broker: &mut Broker, key: ObjectKey, topic: &str) -> String {
     effect
 }
 
-/// The messages that a subscription is owed, each with its topic. `None` if a selector has yet to decide that, for which they would
-/// have to be read.
+/// The messages that a subscription is owed, each with its topic. `None` if a prepared transaction or a selector has
+/// yet to decide that.
 fn backlog_of(state: &State, key: ObjectKey) -> Option<Vec<(StoredEvent, std::sync::Arc<str>)>> {
     let object = &state.objects[&key];
     let source = &state.stores[object.store];
     let unread = source.log.from(object.low).filter(|it| state.is_pending_for(object.reader, it.event().id));
     let mut unread = unread.peekable();
-    if object.settings.selector.is_some() && unread.peek().is_some() {
+    if (object.settings.selector.is_some() && unread.peek().is_some()) || !state.prepared.branches.is_empty()
+    {
         return None;
     }
     let queued = state.backlog(key).into_iter().flat_map(|queue| queue.log.from(0));

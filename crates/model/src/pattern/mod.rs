@@ -276,6 +276,15 @@ pub fn warnings(definition: &Definition) -> Vec<String> {
     doubts(noun, settings).into_iter().map(sentence).collect()
 }
 
+/// A stored definition with its patterns in the form that [`convert`] gives them, if that is another one.
+#[must_use]
+pub fn converted(definition: &Definition) -> Option<Definition> {
+    let (noun, mut held) = (definition.noun(), crate::fields::held(definition));
+    // A pattern with a fault stays as it is.
+    convert(noun, held.get_mut(noun.as_str())?.as_object_mut()?);
+    serde_json::from_value(Value::Object(held)).ok().filter(|it| it != definition)
+}
+
 #[cfg(test)]
 mod tests {
     use super::Purpose::{Mqtt, Permission, Queues, Subscription, Topics};

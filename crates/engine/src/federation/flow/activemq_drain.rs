@@ -65,7 +65,7 @@ pub(crate) fn drain(
                 let log = broker.storage.topic_log();
                 broker.admit(log, Source::Broker, &candidate)?;
                 let body = broker.storage.state.bodies.take_in(Sent::New(message.message));
-                inject(broker, store, body, &facts, topic);
+                inject(broker, store, body, &facts, Extra { topic, ..Extra::default() });
             }
             (Backlog::Neighbour { .. }, _) => {
                 broker.admit(store, Source::Broker, &candidate)?;

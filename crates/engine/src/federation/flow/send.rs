@@ -83,7 +83,8 @@ pub(crate) fn send_to_neighbour(
     {
         return 0;
     }
-    let is_filtered = has_filtered_publications(broker.state(), queue, attachment);
+    let is_filtered = has_filtered_publications(broker.state(), queue, attachment)
+        || upgrade::has_older_message(broker.state(), queue);
     if is_filtered && withhold(broker, queue, choice.event, key) {
         return 0;
     }
@@ -272,15 +273,21 @@ fn refuse_barred(broker: &mut Broker, queue: StoreKey, choice: &Choice, attachme
 
 /// Whether a queue holds publications that filters or ACL entries may keep from the neighbour.
 fn has_filtered_publications(state: &State, queue: StoreKey, attachment: Attachment) -> bool {
-    let role = state.stores[queue].role();
     let has_filters =
         || state.federation.peers.of_conn(attachment.conn).is_some_and(|it| !it.limits.admits_all());
-    (role.holds_publications() || matches!(role, Role::Repeated | Role::Retained))
-        && (state.knows_users() || has_filters())
+    holds_publications(state, queue) && (state.knows_users() || has_filters())
+}
+
+fn holds_publications(state: &State, queue: StoreKey) -> bool {
+    let role = state.stores[queue].role();
+    role.holds_publications() || matches!(role, Role::Repeated | Role::Retained)
 }
 
 fn is_withheld(state: &State, flow: &Outflow, event: &StoredEvent) -> bool {
-    transit::topic_of(event).is_some_and(|topic| forward::is_withheld_from(state, &flow.to, topic))
+    let has_publications = holds_publications(state, flow.queue);
+    let topic = transit::topic_of(event).filter(|_| has_publications);
+    topic.is_some_and(|topic| forward::is_withheld_from(state, &flow.to, topic))
+        || upgrade::is_barred(state, flow.queue, event)
 }
 
 /// Removes a queued publication that may no longer go to the neighbour (NET-605), and returns whether it is one. It is a copy, so it

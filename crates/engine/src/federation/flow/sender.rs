@@ -16,6 +16,7 @@ use crate::state::{LinkKey, State};
 use crate::storage::Storage;
 use crate::store::Store;
 use crate::store::role::Role;
+use crate::upgrade;
 use postroad_model::definition::{CreditMode, Definition, Noun, OnRegress};
 use postroad_model::id::{EventId, FlowKey, StoreKey};
 use postroad_model::refusal::{Code, Refusal};
@@ -397,11 +398,28 @@ pub(crate) fn attach_flows(storage: &mut Storage, key: LinkKey) {
     let flows = storage.state.federation.flows.outflows.values().filter(free);
     let flows: Vec<(FlowKey, bool)> = flows.map(|flow| (flow.key, flow.is_unused())).collect();
     for (flow, is_unused) in flows {
-        if may_carry(&storage.state, key, flow) {
+        if may_carry(&storage.state, key, flow) && !awaits_peer_filters(storage, key, flow) {
             // The neighbour may know numbers of an earlier flow of that name, of whose end it never heard.
             attach_flow(storage, flow, conn, is_unused);
         }
     }
+}
+
+/// Whether a flow with messages from before an upgrade waits for the peer's filters, which may stop them now. These come with the table.
+fn awaits_peer_filters(storage: &mut Storage, key: LinkKey, flow: FlowKey) -> bool {
+    const LONGEST_MS: u64 = 10_000;
+    const INTERVAL_MS: u64 = 20;
+    let queue = storage.state.federation.flows.outflows[flow].queue;
+    if !upgrade::has_older_message(&storage.state, queue) || joins::join_of(&storage.state, queue).is_none() {
+        return false;
+    }
+    connection::note_peer_borders(&mut storage.state, Some(key));
+    let (link, now) = (&storage.state.federation.peers.links[&key], storage.state.now.mono);
+    let waits = link.peer_borders.is_empty() && !link.is_foreign() && now < link.connected_at + LONGEST_MS;
+    if waits {
+        storage.work.wake_at(now + INTERVAL_MS, Task::Link(key));
+    }
+    waits
 }
 
 /// Tells a neighbour of the flows that ended while it was away, or it would remember them for ever.

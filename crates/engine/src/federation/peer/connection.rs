@@ -149,7 +149,7 @@ pub(crate) struct Link {
     /// The settings with which the present connection was made.
     connected_with: Option<Arc<LinkSettings>>,
     /// Since when it is connected, in monotonic milliseconds.
-    connected_at: u64,
+    pub(in crate::federation) connected_at: u64,
     /// Calls in all.
     pub(crate) calls: u64,
     /// Calls that failed one after another.

@@ -455,6 +455,11 @@ pub(crate) fn is_withheld_from(state: &State, to: &str, name: &str) -> bool {
     !passes_to(state, to, &state.federation.publications.local.inward(name), false)
 }
 
+/// The same with the neighbour's filters, as far as they are known.
+pub(crate) fn is_stopped_at_either_end(state: &State, to: &str, name: &str) -> bool {
+    !passes_to(state, to, &state.federation.publications.local.inward(name), true)
+}
+
 fn passes_to(state: &State, to: &str, topic: &str, follows_peer_borders: bool) -> bool {
     let links = state
         .federation

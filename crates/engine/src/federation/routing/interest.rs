@@ -9,7 +9,7 @@ use crate::channel::reader::{Reader, Who};
 use crate::channel::switch_off::Switch;
 use crate::client::consume::parse_selector;
 use crate::federation::Federation;
-use crate::federation::flow::joins;
+use crate::federation::flow::{joins, sender};
 use crate::federation::peer::connection::Link;
 use crate::federation::publication::{channel_mode, forward, mode_change};
 use crate::federation::routing::channel_switches;
@@ -143,11 +143,11 @@ impl Plan<'_> {
 
     fn sends(&self, to: &str) -> bool {
         let is_on = is_told_of(self.channel) && channel_switches::sends_to(self.state, self.channel, to);
-        is_on && self.state.may_hear(to, &self.channel.name)
+        is_on && !is_withheld(self.state, self.channel, to)
     }
 
-    /// Whether a durable subscriber is owed the events from before `can_send` was cleared. Only an explicit `false` or an ACL
-    /// entry withholds them (INT-8).
+    /// Whether a durable subscriber is owed the events from before `can_send` was cleared. Only an explicit `false`, a link filter or
+    /// an ACL entry withholds them (INT-8).
     fn owes_backlog(&self, to: &str, join: &Join) -> bool {
         let state = self.state;
         let is_durable = matches!(
@@ -157,7 +157,7 @@ impl Plan<'_> {
         (join.is_leftover() || (is_durable && !self.sends(to)))
             && is_told_of(self.channel)
             && !Switch::Send.is_off(state, self.channel)
-            && state.may_hear(to, &self.channel.name)
+            && !is_withheld(state, self.channel, to)
     }
 
     /// Why a join stands from now on, or why it ends (INT-7, INT-8, INT-9).
@@ -203,6 +203,11 @@ impl Plan<'_> {
             _ => Ok(standing),
         }
     }
+}
+
+/// Whether a link filter or an ACL entry keeps a channel from a neighbour.
+fn is_withheld(state: &State, channel: &Store, to: &str) -> bool {
+    forward::is_withheld_from(state, to, &state.federation.publications.local.outward(&channel.name))
 }
 
 const fn standing_of(wanted: &Wanted) -> Standing {
@@ -292,15 +297,10 @@ pub(crate) fn draining_to(state: &State) -> impl Iterator<Item = &str> {
 fn end_interest(broker: &mut Broker, key: JoinKey, reason: &str) {
     let Some(join) = broker.storage.state.joins.get(&key) else { return };
     let (channel, to) = (join.settings.source.clone(), join.interested.clone().unwrap_or_default());
-    let state = &broker.storage.state;
-    let is_barred = Switch::Send.is_off(state, &state.stores[join.source])
-        || forward::is_withheld_from(state, &to, &state.federation.publications.local.outward(&channel));
-    let retry_at = state.now.mono.saturating_add(RETRY_MS);
-    if is_barred && !upgrade::dead_letter_join_backlog(broker, key) {
-        return wake_interest(&mut broker.storage, &channel, retry_at);
-    }
-    if !broker.storage.state.joins.contains_key(&key) {
-        return;
+    let (state, source) = (&broker.storage.state, &broker.storage.state.stores[join.source]);
+    let is_barred = Switch::Send.is_off(state, source) || is_withheld(state, source, &to);
+    if is_barred && upgrade::has_older_backlog(state, join) {
+        return drain_to_dead_letters(broker, key, &channel);
     }
     let not_sent = broker.delete_join_now(key);
     if not_sent == 0 {
@@ -308,6 +308,21 @@ fn end_interest(broker: &mut Broker, key: JoinKey, reason: &str) {
     } else {
         tracing::warn!(%channel, %to, reason, not_sent, "stopped forwarding a channel to a peer");
     }
+}
+
+/// The join takes no new events, and ends when its backlog is in the dead-letter queue.
+fn drain_to_dead_letters(broker: &mut Broker, key: JoinKey, channel: &str) {
+    drain_interest(&mut broker.storage, key);
+    let queue = joins::join_queue(broker.state(), key);
+    let flows = queue.into_iter().flat_map(|queue| broker.state().federation.flows.outflows.of_queue(queue));
+    // The peer may or may not have these messages.
+    let in_doubt = flows.filter(|flow| flow.attachment.is_none() && !flow.given.is_empty());
+    for flow in in_doubt.map(|flow| flow.key).collect::<Vec<_>>() {
+        sender::back_out(&mut broker.storage, flow, |_| true);
+    }
+    let has_more = queue.is_some_and(|queue| upgrade::dead_letter_backlog(broker, queue));
+    let again = broker.state().now.mono.saturating_add(if has_more { 1 } else { RETRY_MS });
+    wake_interest(&mut broker.storage, channel, again);
 }
 
 /// Subscribers of a channel came or went.
