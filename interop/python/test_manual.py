@@ -127,6 +127,8 @@ def test_codes_exist():
     known = set(re.findall(r"\w+", offers.manual("codes") + offers.manual("commands")))
     known |= set(re.findall(r'"([A-Z_]+)"', sources("server/src") + sources("postroad/src")))
     known |= set(re.findall(r"\b(?:MQ|POSTROAD_MQI)[A-Z_]+", sources("mqi*/src")))
+    for file in (ROOT / "clients/jms/src/main").rglob("*.java"):
+        known |= set(re.findall(r"\b[A-Z]+(?:_[A-Z]+)+\b", file.read_text()))
     assert [(page, code) for page, code in named(r"^[A-Z]+(?:_[A-Z]+)+$") if code not in known] == []
 
 
