@@ -7,7 +7,7 @@ use crate::report::{Report, Runner};
 use crate::rust;
 use crate::workspace::Workspace;
 
-/// What `ci` runs: few rounds, and always the same seeds.
+/// The soaks of `ci`: few rounds, and always the same seeds.
 const IN_CI: [[&str; 5]; 4] = [
     ["kill", "--rounds", "5", "--seed", "1"],
     ["links", "--rounds", "20", "--seed", "1"],

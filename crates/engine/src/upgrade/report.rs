@@ -25,7 +25,7 @@ pub struct Migration {
     pub noun: &'static str,
     /// The object's name.
     pub name: String,
-    /// What happens to it, or what the operator must do.
+    /// The consequence for the object, or the step that the operator must take.
     pub effect: String,
 }
 

@@ -15,7 +15,7 @@ pub(crate) const FIXED_COMPATIBILITY: HeaderName = HeaderName::from_static("post
 /// How long a start waits for the other members. One that is slower counts as stopped.
 const WITHIN: Duration = Duration::from_secs(2);
 
-/// What runs at a member's address.
+/// The kind of process at a member's address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Found {
     Nothing,
