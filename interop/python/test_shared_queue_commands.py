@@ -19,7 +19,7 @@ def line(make_broker):
             broker.connect().sender(queue).send_all(["x"] * count)
     b.link(a, operators="manage")
     c.link(b, operators="manage", exclude=[{"kind": "queue", "match": "INBOX"}])
-    eventually(lambda: json.loads(a.cli("queue", "show", "jobs", "--network", "--json").stdout)["network_depth"], 6)
+    await_idle(*brokers)
     return brokers
 
 
