@@ -174,8 +174,7 @@ def upgrade_check(broker):
 
 
 def files(broker):
-    """The segments of the journal."""
-    return {file.name: file.read_bytes() for file in broker.data.glob("*") if file.suffix == ".seg"}
+    return {file.name: file.read_bytes() for file in broker.data.glob("*") if file.is_file()}
 
 
 def test_each_directory_has_a_check():
@@ -193,6 +192,7 @@ def test_upgrade_check_names_only_affected_objects_and_writes_nothing(change, un
     a, *_ = unpack(change)
     before = files(a)
     report = upgrade_check(a)
+    must(a, "journal", "verify", str(a.data))
     assert before and files(a) == before
     assert set(report) == {"version", "folder", "stores", "messages", "stopped", "migration"}
     steps = report["migration"]
@@ -226,6 +226,15 @@ def test_a_second_start_changes_nothing(change, unpack):
 
     assert state_after_a_start() == state_after_a_start()
     assert_whole(change, brokers)
+
+
+def test_an_isolated_first_start_leaves_the_migration_to_the_next_one(unpack):
+    a, *_ = unpack("literal-names")
+    usual, a.arguments = a.arguments, [*a.arguments, "--isolated"]
+    assert a.start().stop() == 0
+    a.arguments = usual
+    Program(a.start()).send("/topic/news?x=1", "later", persistent="true")
+    assert stomp_subscriber(a).take(4) == [*three("news"), "later"]
 
 
 def kill_at_log_line(broker, count):

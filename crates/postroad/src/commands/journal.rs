@@ -130,9 +130,7 @@ fn look(folder: &Path) -> Outcome<Report> {
         let advice = "specify the broker's data directory: the value of data_dir or --data-dir";
         return Err(Failure::failed(format!("no journal found in {shown}")).with_advice(advice));
     }
-    let disk = FileDisk::new(folder)
-        .map_err(|error| Failure::failed(format!("the directory {shown} can't be used: {error}")))?;
-    verify(&disk).map_err(|error| {
+    verify(&FileDisk::read_only(folder)).map_err(|error| {
         let failure = Failure::failed(error.to_string());
         match error {
             Error::Locked { .. } => failure.with_advice("stop the broker before checking its journal"),

@@ -58,7 +58,7 @@ impl UpgradeCommand {
             "version {version} can open {folder}: {stores} queues and channels, {messages} messages"
         )];
         if config.is_none() {
-            lines.push("the configuration file and permissions were not checked: use --config".to_owned());
+            lines.push("the effects of the configuration file and of permissions were not checked, so this report is incomplete: use --config".to_owned());
         }
         describe(&report, &mut lines);
         let fields = json!({

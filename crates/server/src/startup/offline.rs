@@ -63,8 +63,7 @@ pub fn check_data(folder: &Path) -> Result<StatusView, StorageError> {
 
 /// Replays the journal in `folder`, and changes nothing.
 pub(super) fn look(folder: &Path) -> Result<Engine, StorageError> {
-    let disk =
-        FileDisk::new(folder).map_err(|source| StorageError::Folder { folder: folder.to_owned(), source })?;
     let setup = setup(&Config::development("check"), Clock::new());
-    postroad_durable::look(Arc::new(disk), &setup).map_err(|error| refused(folder, error))
+    postroad_durable::look(Arc::new(FileDisk::read_only(folder)), &setup)
+        .map_err(|error| refused(folder, error))
 }

@@ -24,6 +24,10 @@ pub struct UpgradeReport {
 
 /// Migrates the data of an earlier release, and logs the objects that this affects.
 pub(super) fn migrate(engine: &mut DurableEngine<EffectSender>, config: &Config) {
+    // An isolated start lacks the listeners that decide the migration. It serves no clients or links, so the next start can complete it.
+    if config.is_isolated {
+        return;
+    }
     for Migration { change, noun, name, effect } in engine.migrate(has_activemq_dialect(config)) {
         tracing::warn!(change, noun, name, effect, "the upgrade affects an object: see CHANGELOG.md");
     }
