@@ -61,13 +61,14 @@ def test_a_publication_waits_for_a_missing_one_while_its_entry_broker_is_down(ma
     assert subscriber.drain() == []
 
 
-def test_a_channel_inherits_can_send_false_from_the_defaults(make_broker):
-    a, b = make_broker(config="[defaults.channel]\ncan_send = false\n", name="A"), make_broker(name="B")
+def test_channels_and_topics_inherit_can_send_false_from_the_defaults(make_broker):
+    config = '[defaults.channel]\ncan_send = false\n[[interest.rules]]\nchannels = "news/marker"\ncan_send = true\n'
+    a, b = make_broker(config=config, name="A"), make_broker(name="B")
     a.channels("news/off")
     a.link(b)
     subscriber = b.connect().receiver("news/#", capability="topic")
     eventually(lambda: any(entry["name"] == "news/#" for entry in a.api.must("GET", "network", "demand")["items"]))
-    for topic in ("news/off", "news/marker"):
+    for topic in ("news/off", "news/undefined", "news/marker"):
         a.connect().sender(f"topic://{topic}").send(topic)
     assert subscriber.accept(1) == ["news/marker"]
 

@@ -39,12 +39,17 @@ impl Network {
     }
 
     /// A table for questions about routes alone, in which these links are up besides those that are up now. Between brokers that
-    /// are linked now, only the present links count: an end that was left over from a former link would never come up.
+    /// are linked now, an end counts only if the other broker has one that is down too: that of a deleted link would never come up.
     #[must_use]
     pub fn with_links_up(&self, links: impl Iterator<Item = LastState>) -> Self {
         let linked: BTreeSet<_> = self.links().map(|(from, _, link)| (from, link.to)).collect();
         let is_linked = |one, other| linked.contains(&(one, other)) && linked.contains(&(other, one));
-        let links = links.filter(|it| !is_linked(it.from, it.link.to));
+        let up: BTreeSet<_> = self.links().map(|(from, name, _)| (from, name)).collect();
+        let links: Vec<LastState> = links.filter(|it| !up.contains(&(it.from, &it.name))).collect();
+        let down: BTreeSet<_> = links.iter().map(|it| (it.from, it.link.to)).collect();
+        let links = links
+            .into_iter()
+            .filter(|it| !is_linked(it.from, it.link.to) || down.contains(&(it.link.to, it.from)));
         let present = self.links().map(|(from, name, link)| LastState {
             from,
             name: name.clone(),
@@ -83,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn a_former_link_is_no_route_beside_one_that_is_up() {
+    fn half_a_link_is_no_route_beside_one_that_is_up() {
         let has_route =
             |mut network: Network| network.next_hop(B, &[], Some(&Key::Topic("t/x".into())), 0).is_some();
         let (alone, open) = (Network::new(A, "a", 1), LinkSettings::default());
@@ -91,6 +96,7 @@ mod tests {
 
         let filtered = LinkSettings { exclude: vec![DestinationPattern::topic("t/x")], ..open.clone() };
         let linked = alone.with_links_up(ends("present", &filtered));
-        assert!(!has_route(linked.with_links_up(ends("former", &open))));
+        assert!(has_route(linked.with_links_up(ends("stopped", &open))));
+        assert!(!has_route(linked.with_links_up(ends("deleted", &open).take(1))));
     }
 }

@@ -7,7 +7,8 @@ use crate::store::Store;
 use postroad_model::definition::{PolicySettings, PolicyTarget};
 use postroad_model::inherit::Inherits;
 use postroad_model::settings::ChannelSettings;
-use postroad_record::MadeBy;
+use postroad_record::{Extra, MadeBy};
+use std::sync::Arc;
 
 /// One of a channel's two interest settings.
 #[derive(Clone, Copy, Debug)]
@@ -48,11 +49,38 @@ impl Switch {
         policy.values.get(self.setting()).is_some_and(|value| *value == false)
     }
 
-    /// Whether it is off for a defined channel. The channel's own value decides, then its policy, a rule, and `[defaults]`.
-    /// An auto-created channel exists only while its topic has local subscribers, so it must not change where publications go.
+    /// Whether it is off for a topic. An auto-created channel exists only while its topic has local subscribers, so a topic without
+    /// a channel has the same value.
+    pub(crate) fn is_off_for(self, state: &State, topic: &str) -> bool {
+        match state.channels.get(topic).and_then(|key| state.store(*key)) {
+            Some(channel) => self.is_off(state, channel),
+            None => self.is_inherited_off(state, topic),
+        }
+    }
+
+    /// Whether it is off for a name that no operator has defined. Its policy decides, then a rule, and `[defaults]`.
+    fn is_inherited_off(self, state: &State, name: &str) -> bool {
+        let is_off_otherwise = state.runtime.patterns.is_off_by_rule(self.setting(), name)
+            || self.is_off_by_default(state, name);
+        if !is_off_otherwise && state.interest_off_policies().is_empty() {
+            return false;
+        }
+        let policies = state.policy_index().matching(PolicyTarget::Channel, name);
+        let decisive = policies.iter().find(|it| self.is_set_in(&it.settings));
+        decisive.map_or(is_off_otherwise, |it| self.is_off_in(&it.settings))
+    }
+
+    fn is_off_by_default(self, state: &State, name: &str) -> bool {
+        state.settings.defaults.switched_off.iter().any(|it| it == self.setting())
+            && !self.is_on_by_rule(state, name)
+    }
+
+    /// Whether it is off for a channel. The channel's own value decides, then its policy, a rule, and `[defaults]`.
     pub(crate) fn is_off(self, state: &State, store: &Store) -> bool {
-        let is_defined = matches!(store.made_by, MadeBy::Operator | MadeBy::Configuration);
-        let Some(channel) = store.channel().filter(|_| is_defined) else { return false };
+        let Some(channel) = store.channel().filter(|_| !store.is_hidden) else { return false };
+        if !matches!(store.made_by, MadeBy::Operator | MadeBy::Configuration) {
+            return store.made_by == MadeBy::FirstUse && self.is_inherited_off(state, &store.name);
+        }
         let is_off_by_rule = state.runtime.patterns.is_off_by_rule(self.setting(), &store.name);
         if self.is_on(&channel.settings) {
             return is_off_by_rule && self.is_on_by_default(state, &store.name, &channel.settings);
@@ -65,11 +93,10 @@ impl Switch {
                     .iter()
                     .any(|it| self.is_off_in(&it.settings))
         };
-        let is_off_by_default = || {
-            state.settings.defaults.switched_off.iter().any(|it| it == self.setting())
-                && !self.is_on_by_rule(state, &store.name)
-        };
-        is_off_by_rule || self.is_own_off(&channel.settings) || is_off_by_policy() || is_off_by_default()
+        is_off_by_rule
+            || self.is_own_off(&channel.settings)
+            || is_off_by_policy()
+            || self.is_off_by_default(state, &store.name)
     }
 
     /// Whether any rule sets it to true.
@@ -87,6 +114,14 @@ impl Switch {
         self.is_on(&state.settings.defaults.channel)
             && settings.inheritance().is_none_or(|it| !it.own.contains(self.setting()))
             && !policies().iter().any(|it| self.is_set_in(&it.settings))
+    }
+}
+
+/// Keeps a publication that enters `$topics` at this broker from the others, if `can_send` is off for its topic.
+pub(crate) fn keep_local(state: &State, extra: &mut Arc<Extra>) {
+    let is_off = |topic: &Arc<str>| Switch::Send.is_inherited_off(state, topic);
+    if extra.interest_hops == 0 && !extra.is_local && extra.topic.as_ref().is_some_and(is_off) {
+        Arc::make_mut(extra).is_local = true;
     }
 }
 

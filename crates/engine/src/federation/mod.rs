@@ -105,7 +105,7 @@ pub(crate) use publication::subscription::fill_markers::fill_markers;
 pub(crate) use publication::subscription::published::on_event_stored;
 
 // Subscribers at other brokers want a topic.
-pub(crate) use publication::channel_mode::{Exchange, mode_of, stores_publications};
+pub(crate) use publication::channel_mode::{Exchange, is_routed_at_origin, mode_of, stores_publications};
 pub(crate) use publication::forward::{
     check_filter_capacity, is_network_topic, join_owing, passes_topics, warn_if_closed,
 };

@@ -1,6 +1,7 @@
 //! What an admitted message becomes: an event of its store.
 
 use crate::broker::Broker;
+use crate::channel::switch_off;
 use crate::scheduler::Task;
 use crate::state::State;
 use crate::storage::Storage;
@@ -65,9 +66,14 @@ impl Broker {
         key: StoreKey,
         body: BodyId,
         facts: &Facts,
-        extra: Option<Arc<Extra>>,
+        mut extra: Option<Arc<Extra>>,
         entry: Entry,
     ) -> Option<EventId> {
+        if let Some(extra) = &mut extra
+            && self.storage.state.fanout.log == Some(key)
+        {
+            switch_off::keep_local(&self.storage.state, extra);
+        }
         if let Some(time) = entry.retained_at {
             let store = &self.storage.state.stores[key];
             let topic = extra.as_ref().and_then(|extra| extra.topic.as_ref()).filter(|_| store.is_hidden);

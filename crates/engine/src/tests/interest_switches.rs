@@ -1,11 +1,12 @@
 //! `can_send` and `can_receive` on, off and not set: delivery and `interest explain` against one model (INT-19).
 
+use super::detours::enable;
 use super::meaning::{linked, play};
 use super::network::Network;
 use super::topic_filters::excluding;
 use super::virtual_topics::configure;
 use crate::admin::{Declared, InterestRequest, InterestView, PolicyRequest, Request, Response};
-use postroad_model::definition::{Definition, PolicySettings, PolicyTarget};
+use postroad_model::definition::{Definition, LinkSettings, PolicySettings, PolicyTarget};
 use postroad_model::inherit::{Inheritance, Inherits};
 use postroad_model::settings::{ChannelSettings, InterestRule, JoinSettings, Zone};
 use postroad_testkit::proves;
@@ -268,6 +269,82 @@ fn a_policy_names_the_subscribers_that_it_cuts_off() {
         let named = policy.warnings.iter().filter(|it| it.contains(["'b'", "'billing'"][at])).count();
         let expected = usize::from(!has_event(&net, 1, "t/rates"));
         assert_eq!((named, policy.warnings.len()), (expected, expected), "{at} {setting} {value}");
+    }
+    proves("INT-18");
+}
+
+fn put_policy(net: &mut Network, at: usize, channels: &str, setting: &str, value: bool) {
+    let mut settings = PolicySettings::of(PolicyTarget::Channel, channels);
+    settings.values.insert(setting.into(), value.into());
+    let definition = Definition::Policy(Box::new(settings));
+    net.brokers[at].ask(Request::PutDefinition { name: "p".into(), definition }).unwrap();
+}
+
+#[test]
+fn can_send_off_keeps_a_topic_local_with_or_without_an_auto_created_channel() {
+    for (is_policy, has_channel) in [(true, true), (true, false), (false, true), (false, false)] {
+        let mut net = linked(&[(0, 1), (1, 2)]);
+        if is_policy {
+            put_policy(&mut net, 1, "t/secret/#", "can_send", false);
+        } else {
+            configure(&mut net, "b", |it| it.interest_rules = vec![send_rule("t/secret/#", false)]);
+        }
+        configure(&mut net, "b", |it| {
+            it.auto_create_channels = Vec::from_iter(has_channel.then(|| "#".into()))
+        });
+        play(
+            &mut net,
+            "ab: topic t subscriptions=network
+             b: consume L topic://t/secret/x
+             c: consume W topic://t/# durable=W credit=99
+             pass 7
+             b: publish topic://t/secret/x 1{retain}; publish topic://t/open 2; got L = 1
+             a: publish topic://t/secret/x 3
+             pass 3
+             c: got W = 2 3
+             a: consume R topic://t/secret/#; got R =",
+        );
+    }
+    proves("INT-19");
+}
+
+#[test]
+fn can_receive_off_closes_an_auto_created_channel() {
+    let mut net = linked(&[(0, 1)]);
+    configure(&mut net, "b", |it| it.auto_create_channels = vec!["#".into()]);
+    put_policy(&mut net, 1, "t/#", "can_receive", false);
+    play(
+        &mut net,
+        "b: consume S topic://t/x; consume W topic://t/#
+         pass 2
+         a: publish topic://t/x 1
+         b: got S =; got W = 1",
+    );
+    put_policy(&mut net, 1, "other", "can_receive", false);
+    play(&mut net, "pass 2\na: publish topic://t/x 2\nb: got S = 2");
+}
+
+#[test]
+fn the_filter_of_a_join_holds_before_its_destination_hears_of_the_join() {
+    for (routers, wildcard) in [(2, "t/#"), (2, "other/#"), (1, "t/#"), (1, "other/#")] {
+        let mut net = Network::with_leaves(&["a", "b"], routers);
+        net.link(1, "a", 0, LinkSettings::default());
+        play(
+            &mut net,
+            &format!(
+                "ab: channel t/x\na: object t/x::billing; consume W topic://{wildcard} durable=W\npass 3"
+            ),
+        );
+        enable(&mut net.brokers[1], "a", false);
+        play(
+            &mut net,
+            r#"b: publish t/x 1{color=B}; join t/x->t/x@a filter="color = 'R'"
+               pass 1
+               b: publish t/x 2{color=B} 3{color=R} 4{color=B}"#,
+        );
+        enable(&mut net.brokers[1], "a", true);
+        let published = if wildcard == "t/#" { "1 2 3 4" } else { "" };
+        play(&mut net, &format!("pass 10\na: stored t/x = 1 3; got W = {published}"));
     }
     proves("INT-18");
 }

@@ -55,3 +55,49 @@ fn a_stream_that_is_defined_later_crosses_only_if_the_link_includes_its_topic_st
     }
     proves("STR-18");
 }
+
+/// Two links from `a` to `b`, of which `public` excludes `t/secret`. That one connects first.
+fn with_parallel_links(mut net: Network, from: usize) -> Network {
+    let to = || ["b", "a"][from].to_owned();
+    net.link(from, "public", 1 - from, LinkSettings { to: to(), ..excluding("t/secret") });
+    play(&mut net, "pass 2");
+    net.link(from, "private", 1 - from, LinkSettings { to: to(), ..LinkSettings::default() });
+    play(&mut net, "pass 2");
+    net
+}
+
+#[test]
+fn a_topic_that_only_a_stopped_link_admits_waits_for_it() {
+    for routers in [1, 2] {
+        let mut net = with_parallel_links(Network::with_leaves(&["a", "b"], routers), 1);
+        play(&mut net, "a: consume S topic://t/# durable=S credit=99\npass 3");
+        enable(&mut net.brokers[1], "private", false);
+        play(&mut net, "b: publish topic://t/secret 1; publish topic://t/x 2\npass 40\na: got S =");
+        enable(&mut net.brokers[1], "private", true);
+        play(&mut net, "pass 8\na: got S = 1 2\nab: stored DLQ =");
+    }
+    proves("NET-605");
+}
+
+#[test]
+fn other_topics_cross_while_the_link_without_a_filter_is_stopped() {
+    let mut net = with_parallel_links(Network::new(&["a", "b"]), 0);
+    play(&mut net, "b: consume S topic://t/# credit=99\npass 2");
+    enable(&mut net.brokers[0], "private", false);
+    play(&mut net, "a: publish topic://t/secret 1; publish topic://t/x 2\npass 2\nb: got S = 2");
+}
+
+#[test]
+fn interest_waits_for_the_link_that_admits_its_channel() {
+    let mut net = with_parallel_links(Network::new(&["a", "b"]), 0);
+    play(
+        &mut net,
+        "ab: channel t/secret can_send=true can_receive=true
+         b: object t/secret::reader
+         pass 2",
+    );
+    enable(&mut net.brokers[0], "private", false);
+    play(&mut net, "a: publish t/secret 1\npass 90\na: publish t/secret 2\nb: stored t/secret =");
+    enable(&mut net.brokers[0], "private", true);
+    play(&mut net, "pass 3\nb: stored t/secret = 1 2");
+}

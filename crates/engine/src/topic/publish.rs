@@ -184,7 +184,11 @@ pub(crate) fn place_by_topic(state: &State, store: StoreKey, event: StoredEvent)
         let is_new = !extra.origin.is_some_and(is_known);
         let is_owed = federation::is_kept_for_channel(state, extra)
             && extra.origin.is_some_and(|origin| federation::is_owed_to_channel(state, channel, origin));
-        (is_owed || (is_new && federation::stores_publications(state, channel))).then_some(channel.key)
+        let is_open = || {
+            federation::stores_publications(state, channel)
+                && !federation::is_routed_at_origin(state, channel, extra)
+        };
+        (is_owed || (is_new && is_open())).then_some(channel.key)
     });
     (channel.unwrap_or(store), event)
 }

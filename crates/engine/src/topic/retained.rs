@@ -66,8 +66,7 @@ pub(crate) fn retain(
 ) {
     let state = &broker.storage.state;
     let stamp = federation::next_retain_stamp(state, topic, time);
-    let stays = stamp.is_some()
-        && state.channels.get(topic).is_some_and(|key| Switch::Send.is_off(state, &state.stores[*key]));
+    let stays = stamp.is_some() && Switch::Send.is_off_for(state, topic);
     let local = stays.then(|| Extra { is_local: true, ..of.cloned().unwrap_or_default() });
     keep(broker, topic, (body, facts), local.as_ref().or(of), stamp);
 }

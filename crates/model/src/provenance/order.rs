@@ -21,6 +21,8 @@ const SAME_STORE: Tag = *b"\xf9pr=";
 const OTHER_STORE: Tag = *b"\xf9pr<";
 /// The broker that this copy is for, if its channel of that topic takes publications.
 const FOR_CHANNEL: Tag = *b"\xf9chn";
+/// The digest with that tag which stands for no broker: the topic's channel is routed where the publication began.
+const NO_PEER: Digest = Digest([0; 4]);
 /// The hub to which a leaf sends this copy, and that hub's count of closed channels. Its number is no distance.
 const FROM_LEAF: Tag = *b"\xf9lef";
 /// The same if the topic's channel is routed at the leaf.
@@ -209,6 +211,21 @@ impl Provenance {
     pub fn is_for_channel(&self, broker: BrokerId) -> bool {
         let mut marks = self.0.iter().filter(|entry| entry.starts_with(&FOR_CHANNEL));
         marks.any(|entry| decode(entry).1 == Digest::of_broker(broker))
+    }
+
+    /// Adds to the stamp that a join or an interest setting routed the topic's channel where the publication began.
+    pub fn set_routed(&mut self) {
+        let at = self.0.iter().position(|entry| entry.starts_with(&HEAD)).map_or(0, |head| head + 1);
+        self.0.insert(at, encode(FOR_CHANNEL, NO_PEER, 0));
+    }
+
+    /// Whether the stamp of an entry broker or of a leaf says so.
+    #[must_use]
+    #[inline]
+    pub fn is_routed(&self) -> bool {
+        self.0
+            .iter()
+            .any(|entry| *entry == encode(FOR_CHANNEL, NO_PEER, 0) || entry.starts_with(&FROM_ROUTING_LEAF))
     }
 
     /// Replaces the stamp with that of a leaf.

@@ -14,6 +14,7 @@ pub(crate) mod joins;
 pub(crate) mod lanes;
 pub(crate) mod message_ids;
 pub(crate) mod pacing;
+pub(crate) mod parallel_links;
 pub(crate) mod parked;
 pub(crate) mod placement;
 pub(crate) mod receive;

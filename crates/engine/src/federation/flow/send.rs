@@ -6,7 +6,7 @@ use crate::client::consumer::{Consumer, Source};
 use crate::client::delivery_memory::LARGE;
 use crate::effect::{Ahead, Effect, Step, Transfer};
 use crate::federation::flow::lanes::destination_of;
-use crate::federation::flow::{Attachment, Outflow, pacing};
+use crate::federation::flow::{Attachment, Outflow, pacing, parallel_links};
 use crate::federation::ownership;
 use crate::federation::ownership::{holdings, recall, relay_copies};
 use crate::federation::publication::{custody, duplicates, forward, subscription};
@@ -278,16 +278,18 @@ fn has_filtered_publications(state: &State, queue: StoreKey, attachment: Attachm
     holds_publications(state, queue) && (state.knows_users() || has_filters())
 }
 
-fn holds_publications(state: &State, queue: StoreKey) -> bool {
-    let role = state.stores[queue].role();
-    role.holds_publications() || matches!(role, Role::Repeated | Role::Retained)
+pub(super) fn holds_publications(state: &State, queue: StoreKey) -> bool {
+    let role = state.store(queue).map(Store::role);
+    role.is_some_and(|role| role.holds_publications() || matches!(role, Role::Repeated | Role::Retained))
 }
 
 fn is_withheld(state: &State, flow: &Outflow, event: &StoredEvent) -> bool {
     let has_publications = holds_publications(state, flow.queue);
     let topic = transit::topic_of(event).filter(|_| has_publications);
-    topic.is_some_and(|topic| forward::is_withheld_from(state, &flow.to, topic))
-        || upgrade::is_barred(state, flow.queue, event)
+    topic.is_some_and(|topic| {
+        forward::is_withheld_from(state, &flow.to, topic)
+            || parallel_links::awaits_link(state, &flow.to, topic)
+    }) || upgrade::is_barred(state, flow.queue, event)
 }
 
 /// Removes a queued publication that may no longer go to the neighbour (NET-605), and returns whether it is one. It is a copy, so it

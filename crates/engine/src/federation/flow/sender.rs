@@ -4,7 +4,9 @@ use crate::broker::Broker;
 use crate::client::consumer::{Consumer, Source};
 use crate::command::{ConnId, ConsumerKey, FlowAttach, FlowEvent, LinkNo};
 use crate::effect::{Effect, Step};
-use crate::federation::flow::{Attachment, Given, Outflow, Refused, joins, lanes, pacing, send, transit};
+use crate::federation::flow::{
+    Attachment, Given, Outflow, Refused, joins, lanes, pacing, parallel_links, send, transit,
+};
 use crate::federation::ownership::{agreement, in_doubt, route_history};
 use crate::federation::peer::connection::Concern;
 use crate::federation::peer::{connection, operations};
@@ -624,7 +626,7 @@ pub(crate) fn may_carry(state: &State, link: LinkKey, flow: FlowKey) -> bool {
     else {
         return false;
     };
-    if !link.sends() {
+    if !link.sends() || parallel_links::defers(state, link, flow) {
         return false;
     }
     if let Some(join) = joins::join_of(state, flow.queue).and_then(|join| state.joins.get(&join)) {

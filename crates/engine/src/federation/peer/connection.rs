@@ -4,7 +4,7 @@ use crate::broker::Broker;
 use crate::client::Conn;
 use crate::command::{Call, Caller, Client, ConnId, Neighbour};
 use crate::effect::{Effect, Step};
-use crate::federation::flow::sender;
+use crate::federation::flow::{parallel_links, sender};
 use crate::federation::ownership::slow_links::Probe;
 use crate::federation::peer::identity::{check_login, mismatch};
 use crate::federation::peer::{activemq, fencing, identity};
@@ -308,6 +308,10 @@ impl Link {
 /// Does what a link needs now: call, hang up, or attach what it carries.
 pub(crate) fn run_link(broker: &mut Broker, key: LinkKey) -> bool {
     sender::make_served_queues(&mut broker.storage, key);
+    let link = broker.state().federation.peers.links.get(&key);
+    if let Some(peer) = link.and_then(Link::neighbour_name).map(str::to_owned) {
+        parallel_links::review(broker, &peer);
+    }
     let receiving = broker.state().federation.peers.links.get(&key).filter(|link| !link.sends());
     if let Some(queue) = receiving.and_then(Link::transmission_queue).map(str::to_owned) {
         Detours::new(broker).drop_unserved(&queue);

@@ -1,7 +1,7 @@
 //! The mode of a channel: whether it takes the publications of linked brokers (INT-18).
 //!
-//! An auto-created channel is a topic like any other, and always does. So does a defined channel, unless an operator routes its name:
-//! with interest settings or a join to another broker, here or at a neighbour. Then only these decide what it gets.
+//! An auto-created channel is a topic like any other, and does unless `can_receive` is off. So does a defined channel, unless an operator
+//! routes its name: with interest settings or a join to another broker, here or at a neighbour. Then only these decide what it gets.
 //! A rule with `keep_topic_mode` leaves that to the channel's own interest settings.
 
 use crate::channel::switch_off::{Switch, settings_not_set};
@@ -14,8 +14,9 @@ use crate::store::Store;
 use postroad_api::ChannelMode;
 use postroad_model::address::Kind;
 use postroad_model::id::BrokerId;
+use postroad_model::transit::Transit;
 use postroad_network::{Key, Wanted};
-use postroad_record::{Fact, MadeBy};
+use postroad_record::{Extra, Fact, MadeBy};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -36,10 +37,10 @@ enum Cause<'s> {
 }
 
 fn cause_of<'s>(state: &'s State, channel: &Store) -> Cause<'s> {
-    if channel.made_by == MadeBy::FirstUse {
-        Cause::AutoCreated
-    } else if Switch::Receive.is_off(state, channel) {
+    if Switch::Receive.is_off(state, channel) {
         Cause::ReceiveOff
+    } else if channel.made_by == MadeBy::FirstUse {
+        Cause::AutoCreated
     } else if channel_switches::is_switched_on(state, channel) {
         Cause::Interest
     } else if !may_be_open(channel) {
@@ -95,13 +96,13 @@ pub(crate) struct Exchange {
 }
 
 impl Exchange {
-    /// The exchange of the channel with this name. A topic without a channel has all parts.
+    /// The exchange of the channel or topic with this name.
     pub(crate) fn of(state: &State, name: &str) -> Self {
         let channel = state.channels.get(name).and_then(|key| state.store(*key));
         Self {
             receives: channel.is_none_or(|it| takes_publications(state, it)),
             feeds_peers: routed_entry(state, name).is_none(),
-            sends: channel.is_none_or(|it| !Switch::Send.is_off(state, it)),
+            sends: !Switch::Send.is_off_for(state, name),
         }
     }
 
@@ -178,6 +179,19 @@ fn subscribers_of(state: &State, channel: &Store) -> String {
 /// subscribers that happen to attract publications to this broker.
 pub(crate) fn stores_publications(state: &State, channel: &Store) -> bool {
     (channel.made_by == MadeBy::FirstUse || has_subscribers(channel)) && takes_publications(state, channel)
+}
+
+/// Whether a publication is from a peer that had routed this channel. The peer's announcement of that may come later.
+pub(crate) fn is_routed_at_origin(state: &State, channel: &Store, publication: &Extra) -> bool {
+    let is_from_peer = |transit: &Arc<Transit>| {
+        // Joins may have carried the event before it was published.
+        let origin = transit.path.get(transit.path.len().saturating_sub(publication.interest_hops as usize));
+        let peers = &state.federation.peers;
+        origin.is_some_and(|origin| peers.lead_to(&peers.rosters.name_of(*origin)))
+    };
+    publication.provenance.is_routed()
+        && matches!(cause_of(state, channel), Cause::Unrouted)
+        && publication.transit.as_ref().is_some_and(is_from_peer)
 }
 
 /// Whether a channel has other readers than its joins.

@@ -230,10 +230,10 @@ pub(crate) fn catch_up_for(here: &mut Broker, broker: BrokerId) {
     }
 }
 
-/// At a leaf: copies all publications that have yet to be queued for its hubs.
-pub(crate) fn catch_up_for_hubs(here: &mut Broker) {
+/// Copies all publications that have yet to be queued or kept for other brokers.
+pub(crate) fn catch_up_for_all(here: &mut Broker) {
     let state = here.state();
-    let log = state.fanout.log.filter(|_| state.federation.is_leaf()).and_then(|log| state.store(log));
+    let log = state.fanout.log.and_then(|log| state.store(log));
     for join in log.into_iter().flat_map(|log| log.joins_out.iter().copied()).collect::<Vec<_>>() {
         catch_up_wholly(here, join);
     }

@@ -419,7 +419,7 @@ pub(crate) fn announcing_brokers<'s>(state: &'s State, name: &str) -> impl Itera
 
 fn is_published_for(state: &State, name: &str, broker: &str, filter: &str) -> bool {
     let mut next_hops = state.federation.publications.remote.next_hops(filter, broker);
-    state.channels.get(name).is_none_or(|key| !Switch::Send.is_off(state, &state.stores[*key]))
+    !Switch::Send.is_off_for(state, name)
         && settings::goes_abroad(state, name)
         && next_hops.any(|to| state.federation.is_connected(to) && lets_topic_pass(state, to, name))
 }

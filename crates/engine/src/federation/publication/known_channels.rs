@@ -164,7 +164,7 @@ pub(crate) fn follow_hubs(here: &mut Broker) {
         let before = closings_of(here.state(), hub);
         if before != count {
             // The publications that are already accepted get the former count.
-            custody::catch_up_for_hubs(here);
+            custody::catch_up_for_all(here);
             here.storage.record_fact(Fact::Closings { hub, count });
             for &other in offline.iter().filter(|_| before.is_some()) {
                 set_outdated(&mut here.storage, other, true);

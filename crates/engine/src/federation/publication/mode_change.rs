@@ -35,6 +35,13 @@ pub(super) struct Searches(BTreeMap<JoinKey, Option<Range<EventId>>>);
 /// Marks the copy that a join makes of a publication: one that is kept, or one that a leaf sends to a hub.
 pub(crate) fn mark_join_copy(state: &State, join: JoinKey, event: &StoredEvent, copy: &mut Extra) {
     let (Some(join), Some(topic)) = (state.joins.get(&join), &copy.topic) else { return };
+    let was_routed = |extra: &Arc<Extra>| match extra.interest_hops {
+        0 => extra.origin_store.is_some() && is_routed(state, topic),
+        _ => extra.provenance.leaf_stamp().is_some_and(|it| it.is_routed),
+    };
+    if Some(join.source) == state.fanout.log && event.extra.as_ref().is_some_and(was_routed) {
+        copy.provenance.set_routed();
+    }
     if let (Some(to), Some(extra)) = (join.keeps_for, &event.extra) {
         mark_copy(state, to, extra, copy);
     } else if let Some(hub) = join.interested.as_deref().and_then(|name| hub_named(state, name))
@@ -164,11 +171,7 @@ pub(crate) fn before_review(broker: &mut Broker, channel: &str) {
     {
         return;
     }
-    let known = known_channels::named(state, &state.federation.publications.local.outward(channel));
-    for (to, _) in known.collect::<Vec<_>>() {
-        custody::catch_up_for(broker, to);
-    }
-    custody::catch_up_for_hubs(broker);
+    custody::catch_up_for_all(broker);
     search_again(&mut broker.storage.state, channel);
 }
 

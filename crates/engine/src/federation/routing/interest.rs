@@ -9,7 +9,7 @@ use crate::channel::reader::{Reader, Who};
 use crate::channel::switch_off::Switch;
 use crate::client::consume::parse_selector;
 use crate::federation::Federation;
-use crate::federation::flow::{joins, sender};
+use crate::federation::flow::{joins, parallel_links, sender};
 use crate::federation::peer::connection::Link;
 use crate::federation::publication::{channel_mode, forward, mode_change};
 use crate::federation::routing::channel_switches;
@@ -181,10 +181,11 @@ impl Plan<'_> {
             return Err("the link to the peer no longer exists");
         }
         let leaves = |linger: u64| Standing::Left(now.saturating_add(linger));
-        let standing = match (
-            federation.routing.interest.standing(join.key).0,
-            !federation.is_cut_off(to) && federation.has_heard(to),
-        ) {
+        let topic = federation.publications.local.outward(&self.channel.name);
+        let is_up = !federation.is_cut_off(to)
+            && federation.has_heard(to)
+            && !parallel_links::awaits_link(self.state, to, &topic);
+        let standing = match (federation.routing.interest.standing(join.key).0, is_up) {
             (Standing::Wanted { .. }, true) => leaves(settings.interest_linger),
             (Standing::Away(held), true) => {
                 Standing::Back(now.saturating_add(settings.interest_linger.max(SETTLE_MS)), held)

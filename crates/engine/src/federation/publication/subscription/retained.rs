@@ -307,7 +307,7 @@ fn give(
 ) {
     let state = &mut broker.storage.state;
     let stays = if stamp.is_of(BrokerId(state.broker_id)) {
-        state.channels.get(topic).is_some_and(|key| Switch::Send.is_off(state, &state.stores[*key]))
+        Switch::Send.is_off_for(state, topic)
     } else {
         // A leaf relays nothing.
         state.federation.is_leaf()
