@@ -3,6 +3,7 @@
 use crate::broker::{Input, Sabotage};
 use crate::catalogue::Catalogue;
 use crate::check::Violation;
+use crate::network::Changes;
 use crate::profile::Profile;
 use crate::world::{Tally, World};
 use crate::{cluster, faults, healing, policies, workload};
@@ -31,6 +32,8 @@ pub struct Plan {
     pub brokers: usize,
     /// Of the runs with links: lines have a rate, a delay and a buffer, and some messages are large.
     pub narrow: bool,
+    /// Of the runs with durable subscribers: what their operator changes during backlogs.
+    pub changes: Option<Changes>,
     /// Lines of the trace that are shown for a broken promise.
     pub trace: usize,
 }

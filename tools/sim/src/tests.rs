@@ -3,6 +3,7 @@
 mod long;
 
 use crate::broker::Sabotage;
+use crate::network::Changes;
 use crate::profile::{Feature, Features, Profile};
 use crate::run::{Outcome, Plan, run, run_cluster};
 use crate::world::Tally;
@@ -18,6 +19,7 @@ pub(crate) const PLAN: Plan = Plan {
     transactions: false,
     brokers: 2,
     narrow: false,
+    changes: None,
     trace: 60,
 };
 
@@ -428,6 +430,11 @@ fn publications_keep_their_order_when_hubs_restart() {
     for seed in [1, 7] {
         passes(network::run_order, Plan { operations: 200, ..of_seed(seed, PLAN) });
     }
+}
+
+#[test]
+fn a_filtered_join_that_is_created_during_an_outage_leaks_nothing() {
+    passes(network::run_order, Plan { operations: 60, changes: Some(Changes::Joins), ..of_seed(1, PLAN) });
 }
 
 /// A relay stamped a join's copy (21), or took it for a resent publication (77). A leaf replaced its hub's barrier (69).

@@ -2,6 +2,7 @@
 #![allow(clippy::print_stdout, reason = "a command talks to its user on standard output")]
 
 use postroad_sim::broker::Sabotage;
+use postroad_sim::network::Changes;
 use postroad_sim::profile::{Features, Profile};
 use postroad_sim::run::{Outcome, Plan, run, run_cluster};
 use postroad_sim::{disks, network, sites, topics};
@@ -10,7 +11,7 @@ use std::process::ExitCode;
 const USAGE: &str = "\
 usage: postroad-sim [--seed N] [--operations N] [--runs N] [--features LIST]
                     [--links] [--three] [--shares] [--operators] [--branches] [--outages] [--order] [--topics] [--cluster] [--sites]
-                    [--disks] [--maintenance] [--narrow] [--plain] [--twin] [--keep-going] [--trace N] [--sabotage BUG]
+                    [--disks] [--maintenance] [--changes KIND] [--narrow] [--plain] [--twin] [--keep-going] [--trace N] [--sabotage BUG]
 
   --seed N         the first seed (default 1); each further run takes the next one
   --operations N   operations of a run (default 2000)
@@ -21,6 +22,7 @@ usage: postroad-sim [--seed N] [--operations N] [--runs N] [--features LIST]
   --branches       two hubs and three branches, whose consumers of groups, exclusive queues and virtual topics move about
   --outages        three brokers in a row with a backlog of groups and of an exclusive queue; an operation is one short outage
   --order          two hubs and three branches with durable subscribers, whose routes change
+  --changes KIND   with --order: the operator changes hubs, roles, filters, interest, joins, switches or all, during backlogs
   --narrow         with one of these seven: lines of 64 kbit/s to 4 Mbit/s with delays and router buffers, large messages, and cuts in transfers
   --topics         users who publish to topics and subscribe to filters, while their rights change
   --cluster        three members in the place of the one broker
@@ -49,6 +51,7 @@ struct Arguments {
     run: fn(&Plan) -> Outcome,
     brokers: usize,
     narrow: bool,
+    changes: Option<Changes>,
     plain: bool,
     twin: bool,
     keep_going: bool,
@@ -78,6 +81,7 @@ fn main() -> ExitCode {
             transactions: !arguments.plain,
             brokers: arguments.brokers,
             narrow: arguments.narrow,
+            changes: arguments.changes,
             trace: arguments.trace,
         };
         let outcome = run(&plan);
@@ -137,6 +141,7 @@ fn read(mut words: impl Iterator<Item = String>) -> Result<Arguments, String> {
         run,
         brokers: 2,
         narrow: false,
+        changes: None,
         plain: false,
         twin: false,
         keep_going: false,
@@ -171,6 +176,7 @@ fn read(mut words: impl Iterator<Item = String>) -> Result<Arguments, String> {
                 arguments.run = network::run;
                 arguments.brokers = 3;
             }
+            "--changes" => arguments.changes = Some(words.next().unwrap_or_default().parse()?),
             "--narrow" => arguments.narrow = true,
             "--plain" => arguments.plain = true,
             "--twin" => arguments.twin = true,

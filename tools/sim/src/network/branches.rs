@@ -161,7 +161,8 @@ pub(super) fn accept(network: &mut Network, at: usize, receiver: usize, credit: 
     client.credit(receiver, credit, false);
     if !accepted.is_empty() {
         let numbers: Vec<u64> = accepted.iter().map(|held| held.number).collect();
-        network.note(|| format!("a consumer at {} accepts {numbers:?}", NAMES[at]));
+        let broker = network.names[at];
+        network.note(|| format!("a consumer at {broker} accepts {numbers:?}"));
     }
 }
 

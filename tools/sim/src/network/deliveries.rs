@@ -121,6 +121,15 @@ impl Deliveries {
         self.check_arrivals("progress", |sent| sent.key.is_some())
     }
 
+    pub(super) fn is_confirmed(&self, number: u64) -> bool {
+        self.sent.get(&number).is_some_and(|sent| sent.is_confirmed)
+    }
+
+    /// Whether a consumer of a queue has had a message.
+    pub(super) fn has_delivered(&self, name: &str, number: u64) -> bool {
+        self.queues.get(name).is_some_and(|queue| queue.delivered.contains(&number))
+    }
+
     pub(super) fn entry_of(&self, number: u64) -> Option<usize> {
         self.sent.get(&number).map(|sent| sent.entry)
     }
@@ -157,9 +166,7 @@ impl Deliveries {
 
     fn check_arrivals(&self, rule: &'static str, is_due: fn(&Sent) -> bool) -> Result<(), Violation> {
         for (number, sent) in self.sent.iter().filter(|(_, sent)| sent.is_confirmed && is_due(sent)) {
-            let has =
-                |name: &str| self.queues.get(name).is_some_and(|queue| queue.delivered.contains(number));
-            if let Some(name) = sent.queues.iter().find(|name| !has(name)) {
+            if let Some(name) = sent.queues.iter().find(|name| !self.has_delivered(name, *number)) {
                 let text = format!("message {number} was confirmed, and no consumer of {name} gets it");
                 return Err(Violation::new(rule, text));
             }
@@ -188,6 +195,14 @@ pub(super) fn observe(network: &mut Network, at: usize, saw: Saw) -> Result<(), 
                 return Ok(());
             }
             let Some(receiver) = client.receiver(link) else { return Ok(()) };
+            if let Place::Object(_, _, name) = &receiver.wanted.place
+                && receiver.held.values().any(|held| held.number == number)
+            {
+                return Err(Violation::new(
+                    "once",
+                    format!("a consumer of {name} holds message {number} twice"),
+                ));
+            }
             receiver.held.insert(delivery, Held { number, event: None });
             let (Place::Queue(name) | Place::Object(_, _, name)) = receiver.wanted.place.clone() else {
                 return Ok(());

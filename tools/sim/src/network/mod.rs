@@ -5,10 +5,11 @@
 //! `custody` checks every step; `copies` are restores from old copies, `sabotage` is bugs that must be found.
 //! `shares` is another network, with equal ways. `operators` is one whose brokers are renamed, replaced and retired, with a `ledger` of all messages.
 //! `branches` has hubs and leaves whose consumers move about, and `deliveries` checks what these get. `outages` is a row with a deep backlog.
-//! `order` has hubs and leaves with durable subscribers.
+//! `order` has hubs and leaves with durable subscribers, and `changes` an operator who reorganises them.
 //! `narrow` gives the lines of any of them a rate, a delay and a buffer.
 
 mod branches;
+mod changes;
 mod copies;
 mod custody;
 mod deliveries;
@@ -33,6 +34,7 @@ use crate::profile::Feature;
 use crate::random::Random;
 use crate::run::{Outcome, Plan, caught};
 use crate::world::{Tally, short};
+pub use changes::Changes;
 use copies::Restore;
 use custody::Account;
 use history::WAYS;
@@ -91,7 +93,9 @@ struct Network {
     ledger: Option<ledger::Ledger>,
     /// Present in histories of hubs and branches.
     deliveries: Option<deliveries::Deliveries>,
-    /// The answers to those operators.
+    /// Present in histories whose operator reorganises the network.
+    oracle: Option<changes::Oracle>,
+    /// The answers to the operators of both kinds of history.
     answers: Vec<Result<Response, Refusal>>,
     distortion: Distortion,
     tally: Tally,
@@ -133,7 +137,10 @@ pub fn run_outages(plan: &Plan) -> Outcome {
 /// The same for two hubs and three branches with durable subscribers.
 #[must_use]
 pub fn run_order(plan: &Plan) -> Outcome {
-    run_on(plan, order::NAMES, order::play)
+    match plan.changes {
+        Some(_) => run_on(plan, changes::NAMES, changes::play),
+        None => run_on(plan, order::NAMES, order::play),
+    }
 }
 
 type Play = fn(&mut Network, &Plan) -> Result<(), Violation>;
@@ -166,6 +173,7 @@ fn attempt(plan: &Plan, names: &'static [&'static str], play: Play, trace_lines:
         restores: Vec::new(),
         ledger: None,
         deliveries: None,
+        oracle: None,
         answers: Vec::new(),
         distortion: Distortion::new(plan.sabotage),
         tally: Tally::default(),
@@ -270,7 +278,7 @@ impl Network {
         let fresh = std::mem::take(&mut broker.fresh);
         let ready = std::mem::take(&mut broker.ready);
         let (answers, dials) = (std::mem::take(&mut broker.answers), std::mem::take(&mut broker.dials));
-        if self.ledger.is_some() {
+        if self.ledger.is_some() || self.oracle.is_some() {
             self.answers.extend(answers);
         } else if let Some(refusal) = answers.into_iter().find_map(Result::err) {
             return Err(Violation::new("definitions", refusal.to_string()));

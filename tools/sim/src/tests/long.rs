@@ -121,3 +121,18 @@ fn bugs_in_the_order_of_publications_are_found() {
         is_found(Plan { seed, sabotage, operations: 200, ..FULL }, 60, "order of a key", network::run_order);
     }
 }
+
+/// The faults that docs/adr/0017 is to remove. This list may only shrink.
+#[test]
+fn the_known_faults_of_changes_remain() {
+    let faults = [
+        (Changes::Hubs, "order of a key", 4),
+        (Changes::Filters, "order of a key", 5),
+        (Changes::Interest, "delivered", 6),
+        (Changes::Switches, "order of a key", 4),
+    ];
+    for (changes, rule, seed) in faults {
+        let plan = Plan { operations: 150, changes: Some(changes), ..of_seed(seed, FULL) };
+        is_found(plan, 30, rule, network::run_order);
+    }
+}
