@@ -5,7 +5,7 @@ use postroad_record::IdRange;
 use std::collections::BTreeMap;
 
 /// A set of ids as disjoint, non-adjacent inclusive ranges.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct RangeSet {
     /// First id of a range to its last.
     ranges: BTreeMap<EventId, EventId>,
@@ -59,6 +59,12 @@ impl RangeSet {
             .next_back()
             .map(|(&first, &last)| (first, last))
             .filter(|&(_, last)| last >= id)
+    }
+
+    /// The highest id below `id`.
+    #[must_use]
+    pub fn last_below(&self, id: EventId) -> Option<EventId> {
+        self.ranges.range(..id).next_back().map(|(_, &last)| last.min(id - 1))
     }
 
     /// The number of its ranges.
@@ -156,6 +162,7 @@ mod tests {
             model.retain(|&id| id >= low);
             for id in 0..220 {
                 prop_assert_eq!(set.contains(id), model.contains(&id));
+                prop_assert_eq!(set.last_below(id), model.range(..id).next_back().copied());
                 prop_assert_eq!(set.touches(id, id + 3), model.range(id..=id + 3).next().is_some());
             }
             let ranges: Vec<_> = set.iter().collect();
