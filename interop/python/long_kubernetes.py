@@ -3,7 +3,9 @@
 import concurrent.futures
 import contextlib
 import json
+import os
 import re
+import shutil
 import threading
 
 import pytest
@@ -11,6 +13,7 @@ import pytest
 from harness import eventually
 from harness.kubernetes import NAMESPACE, Kubernetes
 from harness.launcher import ROOT
+from test_generated_defaults import by_chart, check
 
 PAGE = (ROOT / "docs/tasks/kubernetes.md").read_text()
 UPGRADE = "helm upgrade hamburg packaging/helm/postroad -f values.yaml"
@@ -174,3 +177,8 @@ def test_the_volume_procedures_under_an_assigned_user_id(release):
     assert release.must("kubectl get pvc -o jsonpath={..requests.storage}").split() == ["50Gi"] * 3 + ["100Gi"]
     assert {pod["metadata"]["uid"] for pod in release.pods().values()} == before
     assert release.postroad(f"receive orders --count {len(release.sent)}").stdout.split() == release.sent
+
+
+def test_the_chart_grants_nothing_unasked(make_broker):
+    helm = shutil.which("helm", path=os.environ.get("POSTROAD_KUBERNETES")) or "helm"
+    check(make_broker, lambda broker: by_chart(broker, helm))
