@@ -105,6 +105,9 @@ test(
     await go('Links');
     await press('Invite a broker');
     await fill('Broker name', 'east');
+    await see('A new link gets no permissions');
+    await tick('send');
+    await tick('receive');
     await press('Create invitation');
     const invitation = await page.locator('.cmd code').innerText();
 
@@ -112,6 +115,10 @@ test(
     await go('Links');
     await press('Accept an invitation');
     await page.getByRole('textbox', { name: 'Invitation' }).fill(invitation);
+    await see('A new link gets no permissions');
+    await tick('send');
+    await tick('receive');
+    await see('may send and receive on every queue');
     await press('Accept');
     await see('running');
     await create('channel', 'sales');

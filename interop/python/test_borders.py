@@ -30,7 +30,7 @@ def operator(broker, *arguments):
 def pair(inviter, accepter, invite=(), accept=()):
     """Link two sites; what both commands say of rights."""
     invited = operator(inviter, "link", "invite", accepter.name, *invite)
-    return invited.stderr, operator(accepter, "link", "accept", invited.stdout.split()[-1], *accept).stderr
+    return invited.stderr, operator(accepter, "link", "accept", invited.stdout.split()[3], *accept).stderr
 
 
 def entry(broker, name, **settings):
@@ -74,7 +74,10 @@ def test_a_denial_holds_for_a_neighbour_that_is_called(site):
     us.channels("wages")
     entry(us, "no", who="user:inviter", queue="payroll", deny=["send", "receive"])
     entry(us, "no-wages", who="user:inviter", topic="wages", deny=["receive"])
-    assert "everything that no ACL entry denies" in pair(inviter, us, ["--allow", "send,receive"])[1]
+    pair(inviter, us, ["--allow", "send,receive"])
+    us.api.must("PATCH", "links", "inviter", body={"rights": "unless-denied"})
+    # A link that is only reconnected keeps what its operator wrote.
+    assert "everything that no ACL entry denies" in pair(inviter, us)[1]
     join = us.join("wages", "copies@inviter")
     ours, theirs = admin(us), admin(inviter)
     barred, free = theirs.receiver("payroll", credit=9), theirs.receiver("open", credit=9)
@@ -93,8 +96,8 @@ def test_a_partner_neither_sees_nor_draws_what_lies_behind_the_gate(site):
     inner, gate, partner = site("inner"), site("gate"), site("partner")
     inner.queues("payroll", "shared", *(f"hidden-{number}" for number in range(120)))
     partner.queues("payroll", "shared")
-    pair(inner, gate, ["--allow", "send,receive"])
-    pair(gate, partner, ["--allow", "receive", "--queue", "shared"])
+    pair(inner, gate, ["--allow", "send,receive"], ["--allow", "send,receive"])
+    pair(gate, partner, ["--allow", "receive", "--queue", "shared"], ["--allow", "send"])
     theirs = admin(partner)
     theirs.receiver("payroll", credit=9)
     for queue in ("payroll", "shared"):

@@ -104,23 +104,38 @@ const LINK = {
 };
 const NEIGHBOUR_RIGHTS = ticks(['send', 'receive']);
 
+/** The permissions in a request. Without any, an existing link keeps its own. @param {string} allow */
+const granting = (allow) => (allow ? { allow: words(allow) } : {});
+
+/**
+ * The choice of the other broker's permissions.
+ * @param {{at: string, allow: string, onChange: (allow: string) => void}} props
+ */
+function NeighbourRights({ at, allow, onChange }) {
+  const effect = allow
+    ? `The other broker may ${words(allow).join(' and ')} on every queue and topic of ${at}.`
+    : 'A new link gets no permissions, and an existing one keeps its own. ACL entries can grant single queues and topics.';
+  return html`<fieldset><legend>Permissions of the other broker on ${at}</legend>${NEIGHBOUR_RIGHTS(allow, onChange)}
+    <p class="faint">${effect}</p></fieldset>`;
+}
+
 /** @param {{at: string, onClose: () => void}} props */
 function Invite({ at, onClose }) {
   const [broker, setBroker] = useState('');
   const [address, setAddress] = useState('');
-  const [allow, setAllow] = useState('send, receive');
+  const [allow, setAllow] = useState('');
   const [made, setMade] = useState(/** @type {Invited | undefined} */ (undefined));
   const action = useAction(setMade);
-  const body = { broker, allow: words(allow), ...(address && { address: words(address) }) };
+  const body = { broker, ...granting(allow), ...(address && { address: words(address) }) };
   return html`<${Sheet} title="Invite a broker to ${at}" onClose=${onClose} onSubmit=${() => action.run(() => post('/invitations', body, at), '')}>
     <div class="sheet settings">
       <${Field} label="Broker name"><input class="text" required value=${broker} onInput=${typing(setBroker)}/></${Field}>
       <${Field} label="Address for connecting to ${at}"><input class="text" placeholder="default: the AMQP listener's address" value=${address} onInput=${typing(setAddress)}/></${Field}>
-      <fieldset><legend>Permissions on this broker</legend>${NEIGHBOUR_RIGHTS(allow, setAllow)}</fieldset></div>
+      <${NeighbourRights} at=${at} allow=${allow} onChange=${setAllow}/></div>
     <div class="sheet lined">${action.said}
       ${
         made &&
-        html`<p>Accept this invitation in the console of ${line(made.broker)} before ${clock(made.until)}. It contains a password. ${line(made.may)}.</p>
+        html`<p>Accept this invitation in the console of ${line(made.broker)} before ${clock(made.until)}. It works once: keep it secret until then. ${line(made.may)}.</p>
           <${Command} text=${made.invitation}/><${Warnings} warnings=${made.warnings}/>`
       }
       <div class="buttons"><button class="btn main" disabled=${action.busy}>Create invitation</button></div></div>
@@ -130,14 +145,14 @@ function Invite({ at, onClose }) {
 /** @param {{at: string, onClose: () => void}} props */
 function Accept({ at, onClose }) {
   const [invitation, setInvitation] = useState('');
-  const [allow, setAllow] = useState('send, receive');
+  const [allow, setAllow] = useState('');
   const [made, setMade] = useState(/** @type {Link | undefined} */ (undefined));
   const action = useAction(setMade);
-  const accept = () => post('/invitations/accept', { invitation: invitation.trim(), allow: words(allow) }, at);
+  const accept = () => post('/invitations/accept', { invitation: invitation.trim(), ...granting(allow) }, at);
   return html`<${Sheet} title="Accept an invitation at ${at}" onClose=${onClose} onSubmit=${() => action.run(accept, 'Link created.')}>
     <div class="sheet">
       <${Field} label="Invitation"><textarea rows="3" required placeholder="prl1.…" value=${invitation} onInput=${typing(setInvitation)}></textarea></${Field}>
-      <fieldset><legend>Permissions granted to the other broker</legend>${NEIGHBOUR_RIGHTS(allow, setAllow)}</fieldset></div>
+      <${NeighbourRights} at=${at} allow=${allow} onChange=${setAllow}/></div>
     <div class="sheet lined">${action.said}<${Warnings} warnings=${made?.warnings}/>
       <div class="buttons"><button class="btn main" disabled=${action.busy}>Accept</button></div></div>
   </${Sheet}>`;

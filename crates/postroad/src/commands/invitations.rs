@@ -13,7 +13,8 @@ const PATIENCE: Duration = Duration::from_secs(10);
 /// The rights of the other broker at this one.
 #[derive(Debug, clap::Args)]
 pub(super) struct Allowed {
-    /// Permissions of the other broker: send, receive, browse, view; or none
+    /// Permissions of the other broker on this one: send, receive, browse, view; or none. Without it, a new link grants none, and
+    /// an existing one keeps its permissions
     #[arg(long, value_name = "RIGHT,...", value_delimiter = ',', value_parser = ["send", "receive", "browse", "view", "none"], hide_possible_values = true)]
     allow: Vec<String>,
     /// Limit them to this queue, or to a prefix such as ORDERS.>
@@ -48,6 +49,7 @@ pub(super) fn invite(api: &Api, broker: &str, address: Vec<String>, allowed: All
     if !address.is_empty() {
         body.insert("address".to_owned(), address.into());
     }
+    let is_new = api.find(&Path::of("users").name(broker))?.is_none();
     let answer = api.post(&Path::of("invitations"), body)?.body;
     if api.json {
         return print::json(&answer);
@@ -56,11 +58,24 @@ pub(super) fn invite(api: &Api, broker: &str, address: Vec<String>, allowed: All
     print::warnings(&invited.warnings);
     let address = cell(&invited.address);
     print::note(&format!(
-        "Run this command on {broker} within an hour. That broker must be able to reach {address}. Keep the command secret: anyone \
-         who has it can connect as {broker}."
+        "Run this command on {broker} within an hour. That broker must be able to reach {address}. The command works once. Keep \
+         it secret until then: the first broker that uses it connects as {broker}."
     ));
     tell_rights(&invited.may);
-    print::line(&format!("postroad link accept {}", cell(&invited.invitation)))
+    // An explicit `none` would take away the permissions of a link that is only reconnected.
+    let (allow, meaning) = if is_new {
+        (
+            " --allow none",
+            "grants this broker nothing there. To grant permissions, replace 'none', for example with 'send,receive'",
+        )
+    } else {
+        (
+            "",
+            "keeps the permissions of an existing link there, and gives a new link none. To set them, add --allow",
+        )
+    };
+    print::note(&format!("On {broker}, the command {meaning}."));
+    print::line(&format!("postroad link accept {}{allow}", cell(&invited.invitation)))
 }
 
 /// Makes the link, and waits until it runs.
@@ -102,6 +117,8 @@ pub(super) fn accept(api: &Api, invitation: &[String], replace: bool, allowed: A
         }
         let why = cell(&reason);
         return Err(Failure::failed(format!("link '{name}' was created, but is not running yet: {why}"))
-            .with_advice(format!("the link keeps retrying: see 'postroad link show {name}'")));
+            .with_advice(format!(
+                "the link keeps retrying: see 'postroad link show {name}'. A used or replaced invitation is refused: request a new one"
+            )));
     }
 }

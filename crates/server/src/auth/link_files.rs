@@ -7,7 +7,7 @@ use std::io::{self, Write};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
-const FOLDER: &str = "secrets";
+pub(super) const FOLDER: &str = "secrets";
 
 /// The folder of these files.
 #[derive(Clone, Debug, Default)]
@@ -20,8 +20,12 @@ impl LinkFiles {
 
     /// The names of the files for a neighbour: its password, and its authorities.
     pub(crate) fn names(neighbour: &str) -> [String; 2] {
-        // No broker's name has a plus sign.
-        ["password", "pem"].map(|kind| format!("link-{}.{kind}", neighbour.replace('/', "+")))
+        ["password", "pem"].map(|kind| file_name(neighbour, kind))
+    }
+
+    /// The name of the file with the seed of the passwords for a neighbour.
+    pub(crate) fn seed_name(neighbour: &str) -> String {
+        file_name(neighbour, "seed")
     }
 
     pub(crate) fn path(&self, name: &str) -> String {
@@ -42,26 +46,9 @@ impl LinkFiles {
         Ok(files)
     }
 
-    /// Replaces files, each as a whole or not at all. Only the broker's user may read them.
+    /// Replaces files with [`write_secret`].
     pub(crate) fn write(&self, files: &BTreeMap<String, String>) -> io::Result<()> {
-        for (name, text) in files {
-            let (path, beside) = (self.0.join(name), self.0.join(format!("new-{name}")));
-            if std::fs::read_to_string(&path).is_ok_and(|held| held == *text) {
-                continue;
-            }
-            std::fs::DirBuilder::new().mode(0o700).recursive(true).create(&self.0)?;
-            let mut file = std::fs::OpenOptions::new()
-                .write(true)
-                .create(true)
-                .truncate(true)
-                .mode(0o600)
-                .open(&beside)?;
-            file.write_all(text.as_bytes())?;
-            file.sync_all()?;
-            std::fs::rename(&beside, path)?;
-            std::fs::File::open(&self.0)?.sync_all()?;
-        }
-        Ok(())
+        files.iter().try_for_each(|(name, text)| write_secret(&self.0, name, text))
     }
 
     /// A link names the data folder in which its invitation was accepted. Where that is another member's, or has moved, the files
@@ -78,4 +65,28 @@ impl LinkFiles {
         }
         link
     }
+}
+
+fn file_name(neighbour: &str, kind: &str) -> String {
+    // No broker's name has a plus sign.
+    format!("link-{}.{kind}", neighbour.replace('/', "+"))
+}
+
+/// Replaces a file durably, as a whole or not at all. Only the broker's user may read it.
+pub(super) fn write_secret(folder: &Path, name: &str, text: &str) -> io::Result<()> {
+    let (path, beside) = (folder.join(name), folder.join(format!("new-{name}")));
+    if std::fs::read_to_string(&path).is_ok_and(|held| held == text) {
+        return Ok(());
+    }
+    std::fs::DirBuilder::new().mode(0o700).recursive(true).create(folder)?;
+    let mut file =
+        std::fs::OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&beside)?;
+    file.write_all(text.as_bytes())?;
+    file.sync_all()?;
+    std::fs::rename(&beside, path)?;
+    // The folder may be new too.
+    folder
+        .ancestors()
+        .take(2)
+        .try_for_each(|folder| std::fs::File::open(Path::new(".").join(folder))?.sync_all())
 }

@@ -10,12 +10,12 @@ use crate::http::AdminHandle;
 use postroad_config::{Config, Protocol, ProxySettings, SecurityMode};
 use postroad_model::definition::UserSettings;
 use postroad_tls::Revocations;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fmt;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, SystemTime};
-use tokio::sync::{Notify, watch};
+use tokio::sync::watch;
 use tokio::time::Instant;
 
 /// Every refusal takes at least this long, and as long as the latest slow comparison of a password did. So the time does not show whether
@@ -267,22 +267,14 @@ pub struct Logins {
     users: Arc<watch::Sender<Users>>,
     sources: Arc<Mutex<Sources>>,
     guesses: Arc<Mutex<Guesses>>,
-    accepted: Arc<Accepted>,
     /// How long the latest slow comparison of a password took.
     comparing: Arc<Mutex<Duration>>,
-    /// The engine, which keeps the groups of company users.
+    /// The engine, which keeps the groups of company users and exchanged passwords.
     pub(super) engine: Option<AdminHandle>,
     /// This machine's `[proxy]`, for the issuer.
     proxy: Option<Arc<ProxySettings>>,
     /// Gets each refusal from here. Callers record a success, because they know what it was for.
     pub(crate) security: SecurityLog,
-}
-
-/// Users whose invitation was accepted, until that is kept.
-#[derive(Debug, Default)]
-struct Accepted {
-    users: Mutex<BTreeSet<String>>,
-    more: Notify,
 }
 
 impl Logins {
@@ -298,7 +290,6 @@ impl Logins {
             users,
             sources,
             guesses: Arc::default(),
-            accepted: Arc::default(),
             comparing: Arc::default(),
             engine: None,
             proxy: None,
@@ -390,19 +381,6 @@ impl Logins {
             (name.clone(), Arc::clone(&user.groups), Arc::clone(&user.brokers))
         };
         sources.file.known.iter().map(listed).collect()
-    }
-
-    /// Waits until invitations were accepted: the users that were invited.
-    pub(crate) async fn accepted(&self) -> BTreeSet<String> {
-        loop {
-            let more = self.accepted.more.notified();
-            let users =
-                std::mem::take(&mut *self.accepted.users.lock().unwrap_or_else(PoisonError::into_inner));
-            if !users.is_empty() {
-                return users;
-            }
-            more.await;
-        }
     }
 
     /// Other users from now on: those that were removed, or have a new password, are disconnected.
@@ -509,24 +487,23 @@ impl Logins {
             tokio::time::sleep(wait).await;
         }
         let began = Instant::now();
-        let known = self.users.borrow().known.get(user).cloned();
+        let current = || self.users.borrow().known.get(user).cloned();
+        let mut known = current();
+        if known.as_ref().is_some_and(|it| it.invited_until >= since_1970() && it.password.precedes(password))
+        {
+            Box::pin(self.exchange(user, password)).await?;
+            known = current();
+        }
         let proof = Proof::Password(known.as_ref().map_or(0, |known| known.password.mark()));
         let (reason, brokers) = match known {
-            Some(known) if !known.has_password(password).await => (Some("wrong password"), Arc::default()),
-            Some(known) if known.invited_until != 0 && known.invited_until < since_1970() => {
+            Some(known) if (1..since_1970()).contains(&known.invited_until) => {
                 (Some("the invitation has expired"), Arc::default())
             }
-            Some(known) => {
-                if known.invited_until != 0 {
-                    self.accepted
-                        .users
-                        .lock()
-                        .unwrap_or_else(PoisonError::into_inner)
-                        .insert(user.to_owned());
-                    self.accepted.more.notify_one();
-                }
-                (None, known.brokers)
+            Some(known) if !known.has_password(password).await => (Some("wrong password"), Arc::default()),
+            Some(known) if known.invited_until != 0 => {
+                (Some("an invitation is no password: use 'postroad link accept'"), Arc::default())
             }
+            Some(known) => (None, known.brokers),
             None if self.open => (None, Arc::default()),
             None => (Some("unknown user"), Arc::default()),
         };
@@ -614,17 +591,21 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn an_invitation_ends_and_one_that_is_accepted_is_told() {
+    async fn an_invitation_is_no_password_and_is_exchanged_only_until_it_ends() {
         let logins = logins(SecurityMode::Secure);
         let user = |invited_until| {
-            let password = crate::auth::passwords::keep("secret");
+            let password = crate::auth::passwords::keep_random("secret");
             ("munich".to_owned(), UserSettings { password, invited_until, ..UserSettings::default() })
         };
-        logins.know(Users::made([user(1)]));
-        assert_eq!(logins.log_in("munich", "secret", via(1)).await, Err(LoginError::Refused));
+        let successor = crate::auth::exchange::successor("secret", "seed");
+        for ended in [0, 1] {
+            logins.know(Users::made([user(ended)]));
+            assert_eq!(logins.log_in("munich", &successor, via(1)).await, Err(LoginError::Refused));
+        }
         logins.know(Users::made([user(u64::MAX)]));
-        assert!(logins.log_in("munich", "secret", via(1)).await.is_ok());
-        assert_eq!(logins.accepted().await, BTreeSet::from(["munich".to_owned()]));
+        // No engine stores the exchange here.
+        assert!(matches!(logins.log_in("munich", &successor, via(1)).await, Err(LoginError::Unavailable(_))));
+        assert_eq!(logins.log_in("munich", "secret", via(1)).await, Err(LoginError::Refused));
         // The file's users are there still, and its word counts.
         logins.know(Users::made([("jo".to_owned(), user(0).1)]));
         assert!(logins.log_in("jo", "right", via(2)).await.is_ok());

@@ -7,6 +7,7 @@ mod company_login;
 mod directory;
 mod directory_groups;
 mod es512;
+pub(crate) mod exchange;
 pub(crate) mod identities;
 mod issuer;
 mod issuer_client;

@@ -2,7 +2,7 @@
 //! operators made as a salted code in the journal.
 
 use aws_lc_rs::rand::{SecureRandom, SystemRandom};
-use aws_lc_rs::{hmac, pbkdf2};
+use aws_lc_rs::{digest, hmac, pbkdf2};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use postroad_model::definition::UserSettings;
@@ -74,7 +74,7 @@ pub(crate) fn remember(kept: &str, password: &str) {
 /// Whether a salted hash is that of a password, if that is known without slow hashing.
 fn recall(kept: &str, password: &str) -> Option<bool> {
     if is_made(kept) {
-        return Some(compare(kept, password).is_some());
+        return Some(compare(kept, password.as_bytes()).is_some());
     }
     let code = VERIFIED.lock().unwrap_or_else(PoisonError::into_inner).get(kept).copied()?;
     Some(code.is(unpadded(password)))
@@ -115,6 +115,11 @@ impl Password {
             Self::Written(_) => false,
             Self::Kept(kept) => kept.text.is_empty(),
         }
+    }
+
+    /// Checks that a password is a successor of this one.
+    pub(super) fn precedes(&self, password: &str) -> bool {
+        matches!(self, Self::Kept(kept) if super::exchange::succeeds(password, &kept.text))
     }
 
     /// Whether it is this one.
@@ -176,13 +181,37 @@ pub fn keep(password: &str) -> String {
 /// of devices log in at once.
 pub(crate) fn make() -> (String, String) {
     let password = random();
-    let kept = keep_with(NonZeroU32::MIN, &password);
+    let kept = keep_random(&password);
     (password, kept)
+}
+
+/// The salted hash of a password that is as hard to guess as one of [`make`].
+pub(super) fn keep_random(password: &str) -> String {
+    keep_with(NonZeroU32::MIN, password)
+}
+
+/// At most 64 bytes that have the same salted hashes as a password: HMAC replaces a key that is longer than its block with the key's
+/// digest (RFC 2104, section 2).
+pub(super) fn key_of(password: &str) -> Vec<u8> {
+    if password.len() <= digest::SHA256.block_len() {
+        return password.as_bytes().to_vec();
+    }
+    digest::digest(&digest::SHA256, password.as_bytes()).as_ref().to_vec()
+}
+
+/// Checks the result of [`key_of`] against a hash of [`keep_random`].
+pub(super) fn is_key_of(kept: &str, key: &[u8]) -> bool {
+    is_made(kept) && compare(kept, key).is_some()
+}
+
+/// The rounds of a salted hash.
+pub(super) fn rounds_of(kept: &str) -> Option<NonZeroU32> {
+    kept.strip_prefix(UserSettings::KEPT)?.split_once(':')?.0.parse().ok()
 }
 
 /// Whether a kept password comes from [`make`], and so is compared in no time.
 fn is_made(kept: &str) -> bool {
-    kept.strip_prefix(UserSettings::KEPT).is_some_and(|rest| rest.starts_with("1:"))
+    rounds_of(kept) == Some(NonZeroU32::MIN)
 }
 
 fn keep_with(rounds: NonZeroU32, password: &str) -> String {
@@ -195,17 +224,18 @@ fn keep_with(rounds: NonZeroU32, password: &str) -> String {
 
 /// Whether a salted hash is that of a password. Blocks while it hashes.
 pub(crate) fn is_kept_as(kept: &str, password: &str) -> bool {
-    recall(kept, password)
-        .unwrap_or_else(|| compare(kept, password).inspect(|()| remember(kept, password)).is_some())
+    recall(kept, password).unwrap_or_else(|| {
+        compare(kept, password.as_bytes()).inspect(|()| remember(kept, password)).is_some()
+    })
 }
 
 /// `None` if the password is another one, or the text is none of ours.
-fn compare(kept: &str, password: &str) -> Option<()> {
+fn compare(kept: &str, password: &[u8]) -> Option<()> {
     let mut parts = kept.strip_prefix(UserSettings::KEPT)?.splitn(3, ':');
     let rounds: NonZeroU32 = parts.next()?.parse().ok()?;
     let salt = STANDARD.decode(parts.next()?).ok()?;
     let code = STANDARD.decode(parts.next()?).ok()?;
-    pbkdf2::verify(pbkdf2::PBKDF2_HMAC_SHA256, rounds, &salt, password.as_bytes(), &code).ok()
+    pbkdf2::verify(pbkdf2::PBKDF2_HMAC_SHA256, rounds, &salt, password, &code).ok()
 }
 
 /// A password that nobody guesses.
@@ -228,7 +258,7 @@ mod tests {
     fn only_a_made_password_is_compared_at_once() {
         let (password, kept) = make();
         assert!(is_made(&kept) && !is_made(&keep(&password)));
-        assert!(compare(&kept, &password).is_some() && compare(&kept, &make().0).is_none());
+        assert!(is_key_of(&kept, password.as_bytes()) && !is_key_of(&kept, make().0.as_bytes()));
     }
 
     #[tokio::test]

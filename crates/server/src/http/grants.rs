@@ -35,21 +35,36 @@ impl Grant {
         if allow.iter().any(|right| matches!(right, Right::Manage | Right::Connect | Right::Link)) {
             return Err(bad());
         }
-        let entry = |ending: &str, is_meant: bool, queue: &str, topic: &str| {
-            let (who, queue, topic) = (format!("user:{broker}"), queue.to_owned(), topic.to_owned());
-            let settings =
-                AuthoritySettings { who, queue, topic, allow: allow.clone(), ..AuthoritySettings::default() };
-            (format!("link:{broker}{ending}"), (is_meant && !allow.is_empty()).then_some(settings))
-        };
-        let entries = [
-            entry("", is_wide, "", ""),
-            entry(":queue", !queue.is_empty(), &queue, ""),
-            entry(":topic", !topic.is_empty(), "", &topic),
-        ];
-        entries
+        let grant = Self::of(broker, &allow, &queue, &topic);
+        grant
+            .0
             .iter()
             .try_for_each(|(name, entry)| entry.as_ref().map_or(Ok(()), |entry| entry.check(name)))?;
-        Ok(Some(Self(entries)))
+        Ok(Some(grant))
+    }
+
+    /// No permissions.
+    pub(super) fn nothing(broker: &str) -> Self {
+        Self::of(broker, &[], "", "")
+    }
+
+    fn of(broker: &str, allow: &[Right], queue: &str, topic: &str) -> Self {
+        let entry = |ending: &str, is_meant: bool, queue: &str, topic: &str| {
+            let (who, queue, topic) = (format!("user:{broker}"), queue.to_owned(), topic.to_owned());
+            let settings = AuthoritySettings {
+                who,
+                queue,
+                topic,
+                allow: allow.to_vec(),
+                ..AuthoritySettings::default()
+            };
+            (format!("link:{broker}{ending}"), (is_meant && !allow.is_empty()).then_some(settings))
+        };
+        Self([
+            entry("", queue.is_empty() && topic.is_empty(), "", ""),
+            entry(":queue", !queue.is_empty(), queue, ""),
+            entry(":topic", !topic.is_empty(), "", topic),
+        ])
     }
 
     /// Makes the entries, in place of those of an earlier invitation.
@@ -87,7 +102,9 @@ impl Grant {
             }
             None => format!("{broker} {without}"),
             Some(granted) if granted.is_empty() => {
-                format!("{broker} has only the permissions that ACL entries grant it")
+                format!(
+                    "{broker} is granted nothing: add permissions with --allow, or with ACL entries for 'user:{broker}'"
+                )
             }
             Some(granted) => {
                 format!("{broker} is granted: {}. Other ACL entries may grant more", granted.join("; "))

@@ -1,7 +1,7 @@
 //! `/api/v1/invitations`: two sites are linked by one line of text, which one operator makes and the other one pastes.
 //!
-//! The line says where this broker is reached, which authorities vouch for its certificate, and how the other one logs in. So
-//! whoever has it can connect as that broker, until somebody invites it again.
+//! The line says where this broker is reached, which authorities vouch for its certificate, and how the other one logs in. Its
+//! password is good for one exchange, which `auth::exchange` describes.
 
 use super::App;
 use super::body::{JsonBody, NoParams};
@@ -9,9 +9,10 @@ use super::errors::{ApiError, ApiResult};
 use super::grants::Grant;
 use super::shapes;
 use super::users::{check_not_in_file, follow};
+use crate::auth::exchange::successor;
 use crate::auth::link_files::LinkFiles;
 use crate::auth::login::since_1970;
-use crate::auth::passwords::make;
+use crate::auth::passwords::{make, random};
 use crate::cluster::Amendment;
 use crate::handoff::admin::{AdminError, Change};
 use crate::reactor::protocols::amqp_listeners;
@@ -24,6 +25,7 @@ use postroad_config::{Config, Protocol, TlsSettings, host_name};
 use postroad_model::definition::{
     Endpoint, Initiate, LinkAuth, LinkRights, LinkSettings, Plain, UserSettings,
 };
+use postroad_model::fields::{Members, Settings};
 use postroad_model::name::check_broker_name;
 use postroad_model::refusal::Code;
 use postroad_tls::Vouching;
@@ -102,6 +104,9 @@ struct Invitation {
     to: String,
     address: Vec<String>,
     password: String,
+    /// The password must be exchanged. An inviter of release 0.7 can't do that, and leaves this out.
+    #[serde(default)]
+    once: bool,
     /// Certificates of authorities, in DER form as base64. None: those count that the other system trusts.
     ca: Vec<String>,
     until: u64,
@@ -148,7 +153,7 @@ pub(super) async fn invite(app: App, _: NoParams, JsonBody(mut body): JsonBody) 
         return Err(ApiError::bad_value(&to, "broker", "a broker can't be linked to itself"));
     }
     check_not_in_file(&app.info.logins, &to)?;
-    let grant = Grant::take(&mut body, &to)?;
+    let grant = grant_for(&app, &mut body, &to).await?;
     let (members, is_whole) = members(&app);
     let known = if members.is_empty() { &app.info.reach.addresses } else { &members };
     let address = addresses(known, body.remove("address"))?;
@@ -189,24 +194,41 @@ pub(super) async fn invite(app: App, _: NoParams, JsonBody(mut body): JsonBody) 
     let rights = Grant::told(grant.as_ref(), &app, &to, without);
     if !view.created {
         warnings.push(format!(
-            "user '{to}' has a new password: any earlier invitation for that broker is no longer valid"
+            "{to} can't connect until it accepts this invitation: its password and earlier invitations are no longer valid"
         ));
     }
     warnings.extend(view.warnings);
-    let invitation = Invitation { from, to, address, password, ca, until };
+    let invitation = Invitation { from, to, address, password, once: true, ca, until };
     let (invitation, broker, address) = (invitation.line(), invitation.to, invitation.address);
     Ok(Json(json!(Invited { broker, address, until, warnings, invitation, may: rights })))
 }
 
+/// The permissions that a request grants to a broker. Without `allow`, one that has a user or a link here keeps its permissions, and
+/// any other one gets none, whatever an earlier broker of its name had.
+async fn grant_for(app: &App, body: &mut Members, broker: &str) -> ApiResult<Option<Grant>> {
+    if let Some(grant) = Grant::take(body, broker)? {
+        return Ok(Some(grant));
+    }
+    let change = app.admin.change().await;
+    let is_known = app.info.logins.in_file().iter().any(|(name, ..)| name == broker)
+        || stored::<UserSettings>(&change, broker).await?.is_some()
+        || stored::<LinkSettings>(&change, broker).await?.is_some();
+    Ok((!is_known).then(|| Grant::nothing(broker)))
+}
+
+/// The settings of a definition, if it exists.
+async fn stored<S: Plain + Settings + Clone>(change: &Change<'_>, name: &str) -> ApiResult<Option<S>> {
+    match change.read(ask::settings::<S>(name.to_owned())).await {
+        Ok(held) => Ok(Some(held)),
+        Err(AdminError::Refused(refusal)) if refusal.code == S::NOUN.not_found() => Ok(None),
+        Err(error) => Err(error.into()),
+    }
+}
+
 /// The user as whom a broker logs in: the one of an earlier invitation, or a new one. `None`: a client has that name.
 async fn user_of(change: &Change<'_>, broker: &str) -> ApiResult<Option<UserSettings>> {
-    let held = match change.read(ask::settings::<UserSettings>(broker.to_owned())).await {
-        Ok(held) => Some(held),
-        Err(AdminError::Refused(_)) => {
-            Some(UserSettings { brokers: vec![broker.to_owned()], ..UserSettings::default() })
-        }
-        Err(error) => return Err(error.into()),
-    };
+    let new = || UserSettings { brokers: vec![broker.to_owned()], ..UserSettings::default() };
+    let held = Some(stored(change, broker).await?.unwrap_or_else(new));
     Ok(held.filter(|user| user.brokers.iter().any(|name| name == broker)))
 }
 
@@ -288,28 +310,26 @@ pub(super) async fn accept(app: App, _: NoParams, JsonBody(mut body): JsonBody) 
     }
     check_broker_name(&invitation.from)?;
     let name = invitation.from.clone();
-    let grant = Grant::take(&mut body, &name)?;
-    if grant.is_some() {
-        check_no_other_user(&app, &name).await?;
-    }
+    let grant = grant_for(&app, &mut body, &name).await?;
     let change = app.admin.change().await;
-    let held = match change.read(ask::settings::<LinkSettings>(name.clone())).await {
-        Ok(held) => Some(held),
-        Err(AdminError::Refused(refusal)) if refusal.code == Code::LinkNotFound => None,
-        Err(error) => return Err(error.into()),
-    };
+    let held = stored::<LinkSettings>(&change, &name).await?;
+    // Only a link that this broker has called already has permissions of its own to keep.
+    let kept_rights = held.as_ref().filter(|held| grant.is_none() && !held.address.is_empty());
+    let rights = kept_rights.map_or(LinkRights::Granted, |held| held.rights);
+    if rights == LinkRights::Granted {
+        check_no_other_user(&app, &change, &name).await?;
+    }
     if let Some(held) = held.as_ref().filter(|_| body.get("replace") != Some(&Value::Bool(true))) {
         check_same_broker(held, &invitation).await?;
     }
     let is_replaced = held.as_ref().is_some_and(|held| held.enabled);
-    let mut settings = kept(&app, held.unwrap_or_default(), invitation).await?;
+    let settings = kept(&app, LinkSettings { rights, ..held.unwrap_or_default() }, invitation).await?;
     drop(change);
     if let Some(grant) = &grant {
         // First, so that the first messages of the link find them.
         grant.apply(&app).await?;
-        settings.rights = LinkRights::Granted;
     }
-    let without = match settings.rights {
+    let without = match rights {
         LinkRights::Granted => "has only the permissions that ACL entries grant it",
         LinkRights::UnlessDenied => {
             "may do everything that no ACL entry denies on this broker: restrict it with --allow"
@@ -326,11 +346,11 @@ pub(super) async fn accept(app: App, _: NoParams, JsonBody(mut body): JsonBody) 
 }
 
 /// The inviter chooses the name in the line, and must not get the rights of a user here by that.
-async fn check_no_other_user(app: &App, broker: &str) -> ApiResult<()> {
+async fn check_no_other_user(app: &App, change: &Change<'_>, broker: &str) -> ApiResult<()> {
     let in_file = app.info.logins.in_file().into_iter().find(|(name, ..)| name == broker);
     let is_its = match in_file {
         Some((.., brokers)) => brokers.iter().any(|name| name == broker),
-        None => user_of(&app.admin.change().await, broker).await?.is_some(),
+        None => user_of(change, broker).await?.is_some(),
     };
     let text = format!(
         "user '{broker}' already exists and is not a broker account: the link would inherit its permissions. Rename the user \
@@ -359,6 +379,8 @@ async fn check_same_broker(held: &LinkSettings, invitation: &Invitation) -> ApiR
 async fn kept(app: &App, held: LinkSettings, invitation: Invitation) -> ApiResult<LinkSettings> {
     let (folder, [password, ca]) = (app.info.reach.secrets.clone(), LinkFiles::names(&invitation.from));
     let pem = (!invitation.ca.is_empty()).then(|| invitation.pem());
+    let (seed_name, seed) = seed(app, &invitation.from).await?;
+    let secret = if invitation.once { successor(&invitation.password, &seed) } else { invitation.password };
     let auth =
         LinkAuth { user: invitation.to, password_file: Some(folder.path(&password)), ..LinkAuth::default() };
     let settings = LinkSettings {
@@ -370,7 +392,7 @@ async fn kept(app: &App, held: LinkSettings, invitation: Invitation) -> ApiResul
         enabled: true,
         ..held
     };
-    let mut files = BTreeMap::from([(password, invitation.password)]);
+    let mut files = BTreeMap::from([(password, secret), (seed_name, seed)]);
     files.extend(pem.map(|pem| (ca, pem)));
     if let Some(gate) = &app.info.gate {
         gate.amend(Amendment::LinkFiles(files.clone())).await.ok_or_else(super::members::busy)?;
@@ -378,6 +400,20 @@ async fn kept(app: &App, held: LinkSettings, invitation: Invitation) -> ApiResul
     let written = tokio::task::spawn_blocking(move || folder.write(&files)).await?;
     written.map_err(|error| ApiError::unavailable(format!("failed to write the link's secrets: {error}")))?;
     Ok(settings)
+}
+
+/// The seed of the passwords for a neighbour, after the name of its file. It stays the same, so that this broker can accept an
+/// invitation again.
+async fn seed(app: &App, neighbour: &str) -> ApiResult<(String, String)> {
+    let (folder, name) = (app.info.reach.secrets.clone(), LinkFiles::seed_name(neighbour));
+    let held = match &app.info.gate {
+        Some(gate) => gate.transport().common().link_files.get(&name).cloned(),
+        None => tokio::task::spawn_blocking(move || folder.read())
+            .await?
+            .map_err(|error| ApiError::unavailable(format!("failed to read the link's secrets: {error}")))?
+            .remove(&name),
+    };
+    Ok((name, held.unwrap_or_else(random)))
 }
 
 #[cfg(test)]
@@ -391,6 +427,7 @@ mod tests {
             to: "munich".into(),
             address: vec!["amqps://hamburg:5671".into()],
             password: "secret".into(),
+            once: true,
             ca: vec![STANDARD.encode([7; 100])],
             until: 5,
         };

@@ -84,7 +84,6 @@ pub use routes::{Path, paths};
 pub(crate) use sites::{Forks, Leaderless};
 pub(crate) use streams::compare_streams;
 pub(crate) use upgrade::{is_websocket_client, with_websockets};
-pub(crate) use users::keep_accepted;
 
 use crate::auth::login::{Logins, Users};
 use crate::cluster::MemberGate;

@@ -156,7 +156,12 @@ async fn define(
             _ => return Err(ApiError::bad_value(name, "password", "a password must be a non-empty string")),
         };
     }
-    let definition = settings(name, held, &body)?.wrap();
+    let mut user = settings(name, held, &body)?;
+    if body.contains_key("password") {
+        // The new password replaces an invitation.
+        user.invited_until = 0;
+    }
+    let definition = user.wrap();
     let view = change.ask(ask::put_definition(name.to_owned(), definition)).await?;
     follow_one(app, name).await?;
     Ok(shapes::remarked(&view, Remarks { password: told, ..Remarks::default() }))
@@ -194,25 +199,4 @@ pub(super) async fn follow(admin: &AdminHandle, logins: &Logins) -> Result<(), A
             return Ok(());
         }
     }
-}
-
-/// Keeps which invitations were accepted, so that they don't end any more.
-pub(crate) async fn keep_accepted(admin: AdminHandle, logins: Logins) {
-    loop {
-        for name in logins.accepted().await {
-            if let Err(error) = accept(&admin, &logins, &name).await {
-                tracing::warn!(user = name, %error, "failed to record that an invitation was accepted: it may still expire");
-            }
-        }
-    }
-}
-
-async fn accept(admin: &AdminHandle, logins: &Logins, name: &str) -> Result<(), AdminError> {
-    let change = admin.change().await;
-    let settings = change.read(ask::settings(name.to_owned())).await?;
-    change
-        .ask(ask::put_definition(name.to_owned(), UserSettings { invited_until: 0, ..settings }.wrap()))
-        .await?;
-    tracing::info!(user = name, "a peer accepted its link invitation");
-    follow(admin, logins).await
 }

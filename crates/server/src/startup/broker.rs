@@ -617,7 +617,6 @@ async fn serve_http(
     let effect = Reload { created: Vec::new(), ..applied };
     let audit = info.audit.clone();
     crate::tasks::spawn_local(async move { audit.write_steps(&Record::of_file(), &effect).await });
-    crate::tasks::spawn_local(crate::http::keep_accepted(handle.clone(), info.logins.clone()));
     let (admin, facts) = (handle.clone(), info.clone());
     let routes = move || crate::http::remote_router(admin, facts);
     crate::tasks::spawn_local(crate::http::answer_remote(asked, routes, handle.clone()));

@@ -308,18 +308,22 @@ pub(crate) fn define(
 /// Applies the definitions to an engine that has no journal.
 pub(super) fn rehearse(engine: &mut Engine, config: &Config, now: Now) -> Reload {
     let applied = apply(config, &config.broker, ReloadFlags::default(), async |request| {
-        engine.handle(now, Command::Admin { reply: 0, request: Box::new(request) });
-        let mut output = Output::default();
-        engine.take_output(&mut output);
-        let reply = output.effects.into_iter().find_map(|(_, effect)| match effect {
-            Effect::AdminReply { result, .. } => Some(*result),
-            _ => None,
-        });
-        Ok::<_, Infallible>(reply)
+        Ok::<_, Infallible>(reply_offline(engine, now, request))
     });
     let Ok(outcome) =
         applied.now_or_never().unwrap_or_else(|| unreachable!("the engine answers without waiting"));
     outcome
+}
+
+/// Asks an engine that has no journal.
+pub(super) fn reply_offline(engine: &mut Engine, now: Now, request: Request) -> Reply {
+    engine.handle(now, Command::Admin { reply: 0, request: Box::new(request) });
+    let mut output = Output::default();
+    engine.take_output(&mut output);
+    output.effects.into_iter().find_map(|(_, effect)| match effect {
+        Effect::AdminReply { result, .. } => Some(*result),
+        _ => None,
+    })
 }
 
 fn reply_early(

@@ -4,6 +4,7 @@ pub(crate) mod broker;
 pub(crate) mod define;
 pub(crate) mod drift;
 pub(crate) mod files;
+mod invited_links;
 pub(crate) mod lost;
 pub(crate) mod offline;
 pub(crate) mod starting;
