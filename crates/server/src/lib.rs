@@ -30,8 +30,10 @@ mod web;
 
 pub use crate::auth::certificates::{check_certificates, check_tls};
 pub use crate::auth::company::check_company_logins;
+pub use crate::auth::generated_admin::{GENERATED_ADMIN, generated_password_file};
 pub use crate::auth::login::{Caller, LoginError, Logins, Users, Via};
 pub use crate::auth::passwords::keep as hash_password;
+pub use crate::auth::secured::keep_secured;
 pub use crate::startup::broker::Broker;
 pub use crate::startup::lost::{LostError, LostMessages};
 pub use crate::startup::offline::{check_data, leave_cluster, separate};
@@ -84,7 +86,7 @@ pub struct ServeOptions {
     pub listeners: Vec<Listener>,
     /// Listeners beyond loopback are allowed in open mode.
     pub allow_open_remote: bool,
-    /// Data that has run with logins may be opened without a configuration file.
+    /// Data that has run with logins may be opened without them.
     pub without_logins: bool,
     /// It serves operators only: no client and no neighbour reaches it, and it calls nobody.
     pub isolated: bool,
@@ -174,6 +176,18 @@ pub enum ServeError {
         /// The configuration file with which it ran; empty if it had none.
         file: PathBuf,
     },
+    /// The data has run with logins, and the configuration file has no users.
+    #[error(
+        "the data in {} previously required authentication, but {} defines no users: restore them, and check its 'include'. To \
+         allow access without authentication, set [security] mode = \"open\", or use --without-logins",
+        folder.display(), file.display()
+    )]
+    UsersMissing {
+        /// The data folder.
+        folder: PathBuf,
+        /// The configuration file.
+        file: PathBuf,
+    },
     /// Signals can't be listened for.
     #[error("failed to install signal handlers: {0}")]
     Signal(#[source] std::io::Error),
@@ -231,6 +245,9 @@ fn serve_configured(
     let mut reading = crate::startup::starting::answer_during(&config, || {
         Storage::read(&config.data_dir, setup(&config, clock))
     })?;
+    // Before a joining member stores the cluster's data.
+    crate::auth::secured::note(&config)?;
+    crate::auth::generated_admin::provide(&config)?;
     let mut bound = None;
     let places = if options.join.is_empty() { &config.cluster.join } else { &options.join };
     let is_recovered = options.join.is_empty()
@@ -255,7 +272,6 @@ fn serve_configured(
         }
         reading = Storage::read(&config.data_dir, setup(&config, clock))?;
     }
-    crate::auth::secured::note(&config)?;
     let mut founding_file = None;
     if !reading.is_member() {
         let note = Note::of(&config.data_dir, &reading);

@@ -66,6 +66,12 @@ impl Engine {
         affected
     }
 
+    /// Checks that the data has run with the users of a configuration, and so with logins.
+    #[must_use]
+    pub fn has_configured_users(&self) -> bool {
+        !self.state().facts.file_users.is_empty()
+    }
+
     /// Prepares an orderly stop, which the next start takes for a proof that no event was numbered since: stores whose
     /// identity this start did not prove, and that nobody published to, get a new one now (DUP-3). Its records are a step.
     pub fn prepare_stop(&mut self) {

@@ -83,6 +83,9 @@ struct Manifest {
     /// Whether the data is that of a cluster's leader.
     #[serde(default)]
     cluster: bool,
+    /// The broker required authentication. Releases up to 0.7 do not record it.
+    #[serde(default)]
+    secured: Option<bool>,
     /// The last frame.
     last: u64,
     segments: Vec<Segment>,
@@ -336,14 +339,22 @@ fn manifest(backup: &FilePath) -> Outcome<Manifest> {
         .map_err(|error| Failure::failed(format!("{} can't be read: {error}", file.display())))
 }
 
-/// Fills an empty data folder; gives the links, joins and bridges that were stopped for a broker `beside` the original. The files are made
-/// in a folder below: if this is broken off, nobody can start a twin of the original on them.
+/// A data folder that was filled from a backup.
+struct Restored {
+    /// The links, joins and bridges that were stopped for a broker beside the original.
+    stopped: [Vec<String>; 3],
+    /// It needs authentication, as the original did.
+    is_secured: bool,
+}
+
+/// Fills an empty data folder. The files are made in a folder below: if this is broken off, nobody can start a twin of the original on
+/// them.
 fn restore(
     backup: &FilePath,
     manifest: &Manifest,
     data: &FilePath,
     beside: Option<&str>,
-) -> Outcome<[Vec<String>; 3]> {
+) -> Outcome<Restored> {
     let unfinished = data.join(UNFINISHED_RESTORE);
     private_folder(&unfinished)?;
     let progress = manifest.progress("restored");
@@ -357,10 +368,12 @@ fn restore(
         // An old copy must never vote.
         postroad_server::leave_cluster(&unfinished).map_err(|error| Failure::failed(error.to_string()))?;
     }
+    let is_secured = postroad_server::keep_secured(&unfinished, manifest.secured)
+        .map_err(|error| Failure::failed(error.to_string()))?;
     let stopped = beside.map(|name| postroad_server::separate(&unfinished, name)).transpose();
     let stopped = stopped.map_err(|error| Failure::failed(error.to_string()))?;
     move_up(&unfinished, data).map_err(|error| unusable(data, &error))?;
-    Ok(stopped.unwrap_or_default())
+    Ok(Restored { stopped: stopped.unwrap_or_default(), is_secured })
 }
 
 /// Moves all files of a folder into the one above, the control file last.
@@ -395,7 +408,8 @@ impl RestoreCommand {
         }
         let manifest = manifest(&backup)?;
         manifest.check_files(&backup)?;
-        let [links, joins, bridges] = restore(&backup, &manifest, data, self.beside.as_deref())?;
+        let Restored { stopped: [links, joins, bridges], is_secured } =
+            restore(&backup, &manifest, data, self.beside.as_deref())?;
         if self.form.json {
             let (backup, data) = (backup.display().to_string(), data.display().to_string());
             let broker = self.beside.unwrap_or(manifest.broker);
@@ -411,8 +425,8 @@ impl RestoreCommand {
         let (from, to) = (backup.display(), data.display());
         let Some(name) = self.beside else {
             print::note(
-                "If this broker has links created by 'link accept', copy the 'secrets' directory from the old data directory, \
-                 or use a new invitation.",
+                "If a link that was created by an invitation does not reconnect, run 'link invite' and 'link accept --replace' \
+                 again. Without --allow, both brokers keep their permissions.",
             );
             return print::line(&format!(
                 "restored into {to} from {from}: start the broker '{}' with its configuration and this data_dir",
@@ -420,12 +434,21 @@ impl RestoreCommand {
             ));
         };
         print::line(&format!("restored into {to} from {from}, as a separate broker. Start it with\n"))?;
+        let (admin, access) = if is_secured {
+            (
+                " --admin-user admin",
+                "The original required authentication: first set POSTROAD_ADMIN_PASSWORD to a password for the copy.",
+            )
+        } else {
+            (
+                "",
+                "Without a configuration file, authentication is disabled: any local user can read the broker's messages.",
+            )
+        };
         print::line(&format!(
-            "  postroad serve --name {name} --data-dir {to} --listen amqp://127.0.0.1:5673 --listen http://127.0.0.1:8162\n"
+            "  postroad serve --name {name} --data-dir {to}{admin} --listen amqp://127.0.0.1:5673 --listen http://127.0.0.1:8162\n"
         ))?;
-        print::note(
-            "Without a configuration file, authentication is disabled: any local user can read the broker's messages.",
-        );
+        print::note(access);
         for (what, stopped) in [("links", links), ("joins to other brokers", joins), ("bridges", bridges)] {
             if !stopped.is_empty() {
                 print::line(&format!(

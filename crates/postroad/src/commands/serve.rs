@@ -3,9 +3,9 @@
 use super::failure::{Failure, Outcome};
 use super::print;
 use clap::Args;
-use postroad_config::{Config, Listener, LogFormat, LogSettings, Options, Preset, Protocol};
+use postroad_config::{Config, Listener, LogFormat, LogSettings, Options, Password, Preset, Protocol};
 use postroad_model::release;
-use postroad_server::{EngineThread, ServeOptions};
+use postroad_server::{EngineThread, GENERATED_ADMIN, ServeOptions, generated_password_file};
 use serde_json::json;
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
@@ -35,7 +35,8 @@ pub(crate) struct ServeCommand {
     /// Replaces the listeners of the configuration
     #[arg(long, value_name = "URL", value_parser = Listener::of_url)]
     listen: Vec<Listener>,
-    /// Without a file: the address of the default listeners in place of 127.0.0.1
+    /// Without a file: the address of the default listeners in place of 127.0.0.1. Unless it is a loopback address, clients must
+    /// authenticate; without --admin-user, as admin with a generated password
     #[arg(long, value_name = "IP", conflicts_with_all = ["config", "listen"])]
     bind: Option<IpAddr>,
     /// Without a file: start with the settings of 'postroad init' (standard), or behave like a stock ActiveMQ (activemq)
@@ -60,7 +61,7 @@ pub(crate) struct ServeCommand {
     /// Serve only the management API: no clients and no links. For 'postroad drain'
     #[arg(long, conflicts_with = "join")]
     isolated: bool,
-    /// Open a data directory that last ran with authentication without its configuration file. Every local user gets full access
+    /// Open a data directory that last ran with authentication although no users are configured. Every local user gets full access
     #[arg(long)]
     without_logins: bool,
     /// Write each line of the log as a JSON object; overrides the configuration
@@ -88,9 +89,7 @@ impl ServeCommand {
         }
         let _log = start_log(&log)?;
         check_compatibility(self.compatibility.as_deref());
-        let without_file =
-            || config_without_file(self.preset, self.admin_user.as_deref(), self.without_logins);
-        let config = self.config.is_none().then(without_file).transpose()?;
+        let config = self.config.is_none().then(|| self.without_file()).transpose()?;
         let listeners = config.as_ref().map_or_else(|| Ok(self.listen.clone()), |it| self.listeners(it))?;
         let options = ServeOptions {
             config_file: self.config,
@@ -108,6 +107,30 @@ impl ServeCommand {
             None => postroad_server::serve(&options),
         };
         served.map_err(|error| Failure::failed(error.to_string()))
+    }
+
+    /// The configuration of a broker without a file. One that other machines reach gets an administrator.
+    fn without_file(&self) -> Outcome<Config> {
+        let config = config_without_file(self.preset, self.admin_user.as_deref(), self.without_logins)?;
+        let is_reachable = self.bind.is_some_and(|address| !address.is_loopback());
+        if !is_reachable || self.admin_user.is_some() || self.allow_open_remote || self.without_logins {
+            return Ok(config);
+        }
+        if !self.join.is_empty() {
+            return Err(Failure::usage("the members of a cluster need the same administrator").with_advice(
+                "set POSTROAD_ADMIN_USER and POSTROAD_ADMIN_PASSWORD as at the first member, or use --config",
+            ));
+        }
+        let file = generated_password_file(self.data_dir.as_ref().unwrap_or(&config.data_dir));
+        let mut config = config_without_file(self.preset, Some(GENERATED_ADMIN), false)?;
+        // `config export` prints these tables.
+        let written = config.tables.get_mut("user").and_then(|users| users.get_mut(0)?.as_object_mut());
+        if let Some(written) = written {
+            written.remove("password_env");
+            written.insert("password_file".to_owned(), file.to_string_lossy().into());
+        }
+        config.users.iter_mut().for_each(|admin| admin.password = Some(Password::File(file.clone())));
+        Ok(config)
     }
 
     /// The listeners of a broker without a file: by `--listen`, else `POSTROAD_LISTEN`, else `--bind`. None for the default ones.
@@ -212,6 +235,9 @@ pub(crate) struct DevCommand {
     /// Require authentication, and define this administrator, with the password from POSTROAD_ADMIN_PASSWORD
     #[arg(long, value_name = "NAME", env = "POSTROAD_ADMIN_USER")]
     admin_user: Option<String>,
+    /// Let --listen name addresses that other machines reach, without authentication; for closed networks only
+    #[arg(long)]
+    allow_open_remote: bool,
 }
 
 impl DevCommand {
@@ -231,6 +257,7 @@ impl DevCommand {
             data_dir: Some(data_dir.clone()),
             name: self.name.clone(),
             listeners: self.listeners(&config),
+            allow_open_remote: self.allow_open_remote,
             ..ServeOptions::default()
         };
         let name = self.name.clone().unwrap_or_else(|| config.broker.name.clone());

@@ -63,6 +63,12 @@ enum Verb {
         #[arg(long, value_name = "FILE", default_value = "-")]
         password_file: PathBuf,
     },
+    /// Print the password that 'serve --bind' has generated for the user admin; reads the data directory
+    AdminPassword {
+        /// The broker's data directory; in the container image, /data
+        #[arg(long, value_name = "DIR")]
+        data_dir: PathBuf,
+    },
     /// Show one
     #[command(visible_alias = "info")]
     Show(Name),
@@ -171,6 +177,7 @@ impl UserCommand {
                 body.insert("current".to_owned(), current.into());
                 told(&api, &api.put(&Path::of("session").word("password"), body)?.body, "altered")
             }
+            Verb::AdminPassword { data_dir } => print_generated_password(&data_dir, self.api.json),
             Verb::Show(name) => USER.show(&connect()?, &name),
             Verb::List(pattern) => USER.list(&connect()?, &pattern),
             Verb::Delete(name) => {
@@ -216,4 +223,13 @@ fn told(api: &Api, answer: &Value, done: &str) -> Outcome {
         }
         _ => Ok(()),
     }
+}
+
+fn print_generated_password(data_dir: &std::path::Path, as_json: bool) -> Outcome {
+    let file = postroad_config::Password::File(postroad_server::generated_password_file(data_dir));
+    let password = file.read().map_err(|error| {
+        Failure::failed(format!("failed to read the generated password: {error}"))
+            .with_advice("only 'postroad serve --bind' without configured users generates one")
+    })?;
+    if as_json { print::json(&json!({ "password": password })) } else { print::line(&password) }
 }

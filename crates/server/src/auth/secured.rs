@@ -1,4 +1,4 @@
-//! A data folder that has run with logins is not opened without them by a forgotten `--config` (SEC-1).
+//! A data folder that has run with logins is not opened without them unless the operator says so (AU-20).
 
 use crate::{ServeError, ServeOptions, StorageError};
 use postroad_config::{Config, SecurityMode};
@@ -10,21 +10,29 @@ const MARK: &str = "secured";
 /// The file that `postroad init` writes. It tells of a folder that has no mark yet.
 const USUAL_FILE: &str = "postroad.toml";
 
-/// Refuses a start without a configuration file on data that needs one.
+/// Refuses a start that has lost the users with which the data last ran.
 pub(crate) fn check(config: &Config, options: &ServeOptions) -> Result<(), ServeError> {
-    if options.config_file.is_some() || options.without_logins || config.security.mode == SecurityMode::Secure
-    {
+    let is_written = config.tables.get("security").is_some_and(|table| table.get("mode").is_some());
+    let is_generated = super::generated_admin::is_used(config);
+    let has_users = config.security.mode == SecurityMode::Secure && !is_generated;
+    if has_users || is_written || options.without_logins {
         return Ok(());
     }
     let folder = config.data_dir.clone();
     let file = match std::fs::read_to_string(folder.join(MARK)) {
         Ok(text) => Some(PathBuf::from(text.trim_end())),
         Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => {
-            file_that_secures(&folder)
+            options.config_file.is_none().then(|| file_that_secures(&folder)).flatten()
         }
         Err(source) => return Err(StorageError::Folder { folder, source }.into()),
     };
-    file.map_or(Ok(()), |file| Err(ServeError::Secured { folder, file }))
+    match (file, &options.config_file) {
+        (None, _) => Ok(()),
+        (Some(_), Some(file)) => Err(ServeError::UsersMissing { folder, file: file.clone() }),
+        // A generated administrator does not stand in for a forgotten file.
+        (Some(file), None) if is_generated && file.as_os_str().is_empty() => Ok(()),
+        (Some(file), None) => Err(ServeError::Secured { folder, file }),
+    }
 }
 
 /// The usual configuration file, here or beside the folder, if it asks for logins for this folder.
@@ -41,6 +49,27 @@ fn file_that_secures(folder: &Path) -> Option<PathBuf> {
     [PathBuf::from(USUAL_FILE), folder.with_file_name(USUAL_FILE)].into_iter().find(secures)
 }
 
+/// Marks the restored data in `folder` if the original ran with logins. `was_secured` is `None` for a backup that does not say it.
+///
+/// # Errors
+/// [`StorageError`] if the data can't be read, or the mark can't be written.
+pub fn keep_secured(folder: &Path, was_secured: Option<bool>) -> Result<bool, StorageError> {
+    let had_users = || crate::startup::offline::look(folder).map(|engine| engine.has_configured_users());
+    let was_secured = was_secured.map_or_else(had_users, Ok)?;
+    if was_secured {
+        write_mark(folder, "\n")
+            .map_err(|source| StorageError::Folder { folder: folder.to_owned(), source })?;
+    }
+    Ok(was_secured)
+}
+
+fn write_mark(folder: &Path, text: &str) -> io::Result<()> {
+    let mut written = std::fs::File::create(folder.join(MARK))?;
+    written.write_all(text.as_bytes())?;
+    written.sync_all()?;
+    std::fs::File::open(folder)?.sync_all()
+}
+
 /// Notes in the folder whether it runs with logins.
 pub(crate) fn note(config: &Config) -> Result<(), ServeError> {
     let (folder, mark) = (&config.data_dir, config.data_dir.join(MARK));
@@ -51,10 +80,7 @@ pub(crate) fn note(config: &Config) -> Result<(), ServeError> {
             if std::fs::read_to_string(&mark).is_ok_and(|held| held == text) {
                 return Ok(());
             }
-            let mut written = std::fs::File::create(&mark)?;
-            written.write_all(text.as_bytes())?;
-            written.sync_all()?;
-            std::fs::File::open(folder)?.sync_all()
+            write_mark(folder, &text)
         }
         SecurityMode::Open if mark.exists() => {
             tracing::warn!("authentication is disabled, but this data directory previously required it");
@@ -69,5 +95,22 @@ pub(crate) fn note(config: &Config) -> Result<(), ServeError> {
             Ok(())
         }
         other => other.map_err(|source| StorageError::Folder { folder: folder.clone(), source }.into()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Broker, EngineThread};
+
+    #[test]
+    fn an_embedded_broker_keeps_secured_data_secured() {
+        let folder = tempfile::tempdir().unwrap();
+        let open =
+            Config { data_dir: folder.path().to_owned(), listeners: Vec::new(), ..Config::development("A") };
+        let mut secured = open.clone();
+        secured.security.mode = SecurityMode::Secure;
+        Broker::start(&secured, EngineThread::default()).unwrap().stop().unwrap();
+        assert!(matches!(Broker::start(&open, EngineThread::default()), Err(ServeError::Secured { .. })));
     }
 }

@@ -16,6 +16,8 @@ const CONNECT: Duration = Duration::from_secs(2);
 const ANSWER: Duration = Duration::from_secs(30);
 /// The header by which members show that they are.
 pub(crate) const SECRET: HeaderName = HeaderName::from_static("postroad-cluster");
+/// The proof of `auth::membership`, for a broker that no longer has the secret.
+pub(crate) const PROOF: HeaderName = HeaderName::from_static("postroad-proof");
 /// Which member asks.
 pub(crate) const MEMBER: HeaderName = HeaderName::from_static("postroad-member");
 /// Its facts, as JSON.

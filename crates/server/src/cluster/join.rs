@@ -1,6 +1,7 @@
 //! How a machine with an empty data folder becomes a member.
 
 use crate::ServeError;
+use crate::auth::login::read_password;
 use crate::cluster::call;
 use crate::cluster::fetch::{Fetched, fetch};
 use crate::cluster::relay::{EMPTY, turning_away};
@@ -131,8 +132,13 @@ async fn ask_everywhere(
 ) -> Result<Entered, ServeError> {
     let http = bound.iter().filter(|bound| bound.serves_members());
     let http = http.min_by_key(|bound| (bound.loopback, !bound.tls)).ok_or(MemberError::NoListener)?;
-    let contacts =
+    let mut contacts =
         places.iter().map(|place| Contact::parse(place, http.tls)).collect::<Result<Vec<_>, _>>()?;
+    // A broker without a file has one user, its administrator.
+    if let Some(admin) = config.users.first().filter(|_| config.development) {
+        let login = read_password(admin)?.map(|password| format!("{}:{password}", admin.name));
+        contacts.iter_mut().filter(|it| it.login.is_none()).for_each(|it| it.login.clone_from(&login));
+    }
     let mut told = std::collections::BTreeMap::new();
     let may_found = is_bootstrapping(config, places)?;
     for contact in contacts.iter().cycle() {

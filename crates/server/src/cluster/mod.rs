@@ -42,7 +42,7 @@ mod state;
 pub(crate) mod takeover;
 mod transport;
 
-pub(crate) use call::{INFO, MEMBER, PROCESS, SECRET, SPEAKS};
+pub(crate) use call::{INFO, MEMBER, PROCESS, PROOF, SECRET, SPEAKS};
 pub(crate) use charts::{ANCHORS, CHARTS};
 pub(crate) use common::{Amendment, Common};
 pub(crate) use damage::{Lacking, MESSAGES, repair};

@@ -4,7 +4,7 @@
 use crate::ServeError;
 use crate::auth::link_files::LinkFiles;
 use crate::cluster::Common;
-use crate::cluster::call::{self, INFO, MEMBER, PROCESS, SECRET};
+use crate::cluster::call::{self, INFO, MEMBER, PROCESS, PROOF, SECRET};
 use crate::cluster::duplicates::{Process, Processes};
 use crate::cluster::failures::Failures;
 use crate::cluster::fencing::SUPERSEDED;
@@ -509,11 +509,14 @@ async fn carry(
     loop {
         let mut info = own.info.clone();
         info.generation = own.known().generation;
+        let common = Arc::clone(&own.known().common);
         let headers = [
             (MEMBER, own.me.to_string()),
-            (SECRET, own.known().common.secrets.shown()),
+            (SECRET, common.secrets.shown()),
+            (PROOF, crate::auth::membership::proof(&common.settings.users)),
             (INFO, serde_json::json!(info).to_string()),
         ];
+        drop(common);
         let connected = call::upgrade(&address, &own.certificates, PACKETS, headers.clone()).await;
         if connected.as_ref().is_err_and(|reason| reason.starts_with(TWIN)) {
             // If this is a copy of the leader, only this call tells the leader of it. The answer is of no use.

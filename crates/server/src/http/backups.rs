@@ -107,6 +107,7 @@ pub(super) async fn begin(app: App, _: NoParams) -> ApiResult<Json<Value>> {
         "version": app.info.version,
         "journal": STANDARD.encode(moment.journal().0),
         "cluster": app.info.gate.is_some(),
+        "secured": !app.info.logins.is_open(),
         "last": moment.last().0,
         "control": STANDARD.encode(moment.control()),
         "segments": segments,

@@ -4,12 +4,13 @@ use super::body::NoParams;
 use super::errors::{ApiError, ApiResult};
 use super::{App, Origin};
 use crate::audit::Audit;
+use crate::auth::membership::witnesses;
 use crate::cluster::fencing::{self, SUPERSEDED};
 use crate::cluster::takeover::{Step, TAKEOVER, is_frozen};
 use crate::cluster::{
     ANCHORS, Amendment, CHARTS, Change, DRAIN, FIXED_COMPATIBILITY, FromMember, INFO, Lacking, MEMBER,
-    MESSAGES, MemberGate, MemberInfo, MemberView, Mismatch, PACKETS, PROCESS, RELAY, Receiver, SECRET, SIZE,
-    SPEAKS, STATE, TWIN, send_state,
+    MESSAGES, MemberGate, MemberInfo, MemberView, Mismatch, PACKETS, PROCESS, PROOF, RELAY, Receiver, SECRET,
+    SIZE, SPEAKS, STATE, TWIN, send_state,
 };
 use crate::reactor::protocols::{AMQP, PROTOCOLS};
 use crate::reactor::websocket::Upgraded;
@@ -118,6 +119,14 @@ pub(super) async fn join(app: App, _: NoParams, Json(joining): Json<Joining>) ->
         let Some(Founder { info: mut own, found }) = app.info.founder.clone() else {
             return Err(ApiError::unavailable("this broker can't become a member of a cluster"));
         };
+        let has_witness =
+            app.admin.file().applied().is_some_and(|config| witnesses(&config).next().is_some());
+        if !app.info.logins.is_open() && !has_witness && !own.is_configured() {
+            return Err(conflict(
+                &"the first member could not recognise its cluster after losing its disk: give its configuration file an \
+                  administrator with a password, or set [cluster] advertise there",
+            ));
+        }
         if own.address.is_empty() {
             own.address = found_at;
         }
@@ -228,21 +237,28 @@ pub(crate) fn charts_route(gate: MemberGate, statistics: Statistics, audit: Audi
 }
 
 /// The answer of a single broker to members that call it. It may have been one of them, and have lost its disk. Anybody can call,
-/// so a broker with logins ignores the call unless its file is that of a member.
+/// so a broker with logins ignores a call without a proof, unless its file is that of a member.
 pub(super) async fn no_member(app: App, request: Request) -> Response {
     let (broker, generation) = (app.info.forks.broker, app.info.forks.fence().map_or(0, |it| it.number));
     if info_of(&request).is_some_and(|info| fencing::is_earlier(&info, broker, generation)) {
         return conflict(&SUPERSEDED).into_response();
     }
     let configured = app.info.founder.as_ref().is_some_and(|it| it.info.is_configured());
-    if info_of(&request).is_some() && (configured || app.info.logins.is_open()) {
-        let (statistics, peer) = (&app.info.statistics, Origin::of(&request).peer.ip());
+    let (is_call, peer) = (info_of(&request).is_some(), Origin::of(&request).peer.ip());
+    let (file, proof) = (app.admin.file(), text(&request, &PROOF).map(str::to_owned));
+    let trusted = match file.applied().zip(proof) {
+        _ if app.info.logins.is_open() => true,
+        Some((config, proof)) => is_call && app.info.logins.is_member(&config, &proof, peer).await,
+        None => false,
+    };
+    if is_call && (configured || trusted) {
+        let statistics = &app.info.statistics;
         if statistics.table().called_as_member.replace((peer, statistics.now())).is_none() {
             tracing::error!(%peer, "a cluster treats this standalone broker as a member: if it replaces a member that lost its disk, \
                  keep this data directory and restart with --join and a new directory");
         }
         // A broker that stops takes no messages anyway.
-        drop(app.admin.ask(postroad_api::ask::claimed(app.info.logins.is_open(), configured)).await);
+        drop(app.admin.ask(postroad_api::ask::claimed(trusted, configured)).await);
     }
     conflict(
         &"the broker at this address is not a member of a cluster: keep its data directory, and restart it with --join and a \

@@ -26,7 +26,7 @@ use crate::startup::define::{define, prepare, redefine};
 use crate::startup::storage::Storage;
 use crate::stats::{Machine, Notices};
 use crate::tools::Tools;
-use crate::{EngineThread, ServeError};
+use crate::{EngineThread, ServeError, ServeOptions};
 use postroad_api::Reload;
 use postroad_config::{Config, Listener, Protocol, StorageSettings};
 use postroad_durable::{Dial, DurableEngine, Reading, Setup};
@@ -158,10 +158,13 @@ impl Broker {
     /// Starts a broker.
     ///
     /// # Errors
-    /// [`ServeError`] if the data can't be used, a definition is refused, or a socket can't be bound.
+    /// [`ServeError`] if the data can't be used or has lost its users, a definition is refused, or a socket can't be bound.
     pub fn start(config: &Config, engine_thread: EngineThread) -> Result<Self, ServeError> {
+        let options = ServeOptions { config_file: config.file.clone(), ..ServeOptions::default() };
+        crate::auth::secured::check(config, &options)?;
         let clock = Clock::new();
         let reading = Storage::read(&config.data_dir, setup(config, clock))?;
+        crate::auth::secured::note(config)?;
         Self::start_on(config, engine_thread, reading, clock, None)
     }
 

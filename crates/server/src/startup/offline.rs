@@ -62,7 +62,7 @@ pub fn check_data(folder: &Path) -> Result<StatusView, StorageError> {
 }
 
 /// Replays the journal in `folder`, and changes nothing.
-pub(super) fn look(folder: &Path) -> Result<Engine, StorageError> {
+pub(crate) fn look(folder: &Path) -> Result<Engine, StorageError> {
     let disk =
         FileDisk::new(folder).map_err(|source| StorageError::Folder { folder: folder.to_owned(), source })?;
     let setup = setup(&Config::development("check"), Clock::new());
