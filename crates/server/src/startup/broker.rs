@@ -26,7 +26,7 @@ use crate::startup::define::{define, prepare, redefine};
 use crate::startup::storage::Storage;
 use crate::stats::{Machine, Notices};
 use crate::tools::Tools;
-use crate::{EngineThread, ServeError};
+use crate::{EngineThread, ServeError, ServeOptions};
 use postroad_api::Reload;
 use postroad_config::{Config, Listener, Protocol, StorageSettings};
 use postroad_durable::{Dial, DurableEngine, Reading, Setup};
@@ -158,10 +158,13 @@ impl Broker {
     /// Starts a broker.
     ///
     /// # Errors
-    /// [`ServeError`] if the data can't be used, a definition is refused, or a socket can't be bound.
+    /// [`ServeError`] if the data can't be used or has lost its users, a definition is refused, or a socket can't be bound.
     pub fn start(config: &Config, engine_thread: EngineThread) -> Result<Self, ServeError> {
+        let options = ServeOptions { config_file: config.file.clone(), ..ServeOptions::default() };
+        crate::auth::secured::check(config, &options)?;
         let clock = Clock::new();
         let reading = Storage::read(&config.data_dir, setup(config, clock))?;
+        crate::auth::secured::note(config)?;
         Self::start_on(config, engine_thread, reading, clock, None)
     }
 
@@ -617,7 +620,6 @@ async fn serve_http(
     let effect = Reload { created: Vec::new(), ..applied };
     let audit = info.audit.clone();
     crate::tasks::spawn_local(async move { audit.write_steps(&Record::of_file(), &effect).await });
-    crate::tasks::spawn_local(crate::http::keep_accepted(handle.clone(), info.logins.clone()));
     let (admin, facts) = (handle.clone(), info.clone());
     let routes = move || crate::http::remote_router(admin, facts);
     crate::tasks::spawn_local(crate::http::answer_remote(asked, routes, handle.clone()));

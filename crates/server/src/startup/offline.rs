@@ -62,7 +62,7 @@ pub fn check_data(folder: &Path) -> Result<StatusView, StorageError> {
 }
 
 /// Replays the journal in `folder`, and changes nothing.
-pub(super) fn look(folder: &Path) -> Result<Engine, StorageError> {
+pub(crate) fn look(folder: &Path) -> Result<Engine, StorageError> {
     let setup = setup(&Config::development("check"), Clock::new());
     postroad_durable::look(Arc::new(FileDisk::read_only(folder)), &setup)
         .map_err(|error| refused(folder, error))
