@@ -7,7 +7,7 @@ use postroad_config::{Options, parse};
 fuzz_target!(|text: &str| {
     check(text);
     check(&format!("expand_env = true\n{text}"));
-    check(&format!("[[user]]\nname = 'u'\npassword_hash = 'pbkdf2-sha256:{text}'"));
+    check(&format!("[[user]]\nname = 'u'\ngroups = ['admin']\npassword_hash = 'pbkdf2-sha256:{text}'"));
     let settings = "retain_topics = ['@']\n[auto_create]\nenabled = true\nmatch = ['@']\nchannels = ['@']\n\
         [[interest.rules]]\nchannels = '@'\n[[virtual_topic]]\ntopic = '@'\nprefix = '@'";
     check(&format!("[broker]\n{}", settings.replace('@', text)));

@@ -211,7 +211,7 @@ test('a message is explained', options, async () => {
 test('the console asks for a login, and a page of another origin can not use it', options, async (t) => {
   const own = await browser.newPage();
   t.after(() => own.close());
-  const site = await startAlone(t, '[[user]]\nname = "ops"\npassword = "secret"\n');
+  const site = await startAlone(t, '[[user]]\nname = "ops"\ngroups = ["admin"]\npassword = "secret"\n');
   await own.goto(site.url);
   for (const [password, answer] of [['wrong', /wrong password/], ['secret', 'Needs attention']]) {
     await own.getByLabel('User').fill('ops');

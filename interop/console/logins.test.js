@@ -24,6 +24,7 @@ const ROOT = `Basic ${btoa('root:local')}`;
 const settings = (issuer, more = '') => `
 [[user]]
 name = "root"
+groups = ["admin"]
 password = "local"
 [[queue]]
 name = "orders"

@@ -18,7 +18,7 @@ const chromium = findChromium();
 const options = { skip: chromium ? false : 'this machine has no Chromium: install it, or name one in CHROMIUM' };
 /** More than any list of the console holds. `cargo xtask ci --long` asks an optimised broker for 10,000. */
 const MANY = Number(process.env.POSTROAD_QUEUES ?? 300);
-const SECURED = '[[user]]\nname = "ops"\npassword = "secret"\n';
+const SECURED = '[[user]]\nname = "ops"\ngroups = ["admin"]\npassword = "secret"\n';
 
 let browser, page, faults;
 

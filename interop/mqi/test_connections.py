@@ -77,7 +77,7 @@ def test_tls_verifies_the_broker_and_presents_a_certificate(broker, make_broker,
     secure = make_broker(
         f'[[listener]]\nprotocol = "amqp"\naddress = "127.0.0.1:{port}"\ntls = true\n[tls]\n'
         + "".join(f'{key} = "{tmp_path}/tls/{file}"\n' for key, file in files.items())
-        + '[[user]]\nname = "shop"\ncertificate = true\n[[queue]]\nname = "ORDERS"\n'
+        + '[[user]]\nname = "shop"\ngroups = ["admin"]\ncertificate = true\n[[queue]]\nname = "ORDERS"\n'
     )
 
     def attempt(repository):

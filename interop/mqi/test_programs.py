@@ -221,7 +221,7 @@ def test_the_node_samples_that_log_in(broker, make_broker, own_network, tmp_path
     secure = make_broker(
         f'{listener(1414) if own_network else ""}{listener(tls_port)}tls = true\n{issuer.table}'
         f'[tls]\ncertificate = "{tmp_path}/tls/broker.pem"\nkey = "{tmp_path}/tls/broker.key"\n'
-        '[[user]]\nname = "mqguest"\npassword = "passw0rd!Passw0rd"\n'
+        '[[user]]\nname = "mqguest"\ngroups = ["admin"]\npassword = "passw0rd!Passw0rd"\n'
     )
     (secure.folder / "mykey.pem").write_text((tmp_path / "tls/ca.pem").read_text())
     run_sample(secure, "amqsconntls", "QM1", f"localhost({tls_port})")

@@ -26,7 +26,7 @@ from sites import (
 
 def test_a_backlog_arrives_once_and_in_order_although_the_command_is_killed(tmp_path_factory, stack, at, monkeypatch):
     old, neighbour = ActiveMq("old", attributes='schedulerSupport="true"'), Postroad(tmp_path_factory.mktemp("far"), "far")
-    new = Postroad(tmp_path_factory.mktemp("old"), "old", '[[user]]\nname = "root"\npassword = "r"\n')
+    new = Postroad(tmp_path_factory.mktemp("old"), "old", '[[user]]\nname = "root"\ngroups = ["admin"]\npassword = "r"\n')
     new.login, new.api.login = {"user": "root", "password": "r"}, ("root", "r")
     monkeypatch.setenv("POSTROAD_USER", "root")
     monkeypatch.setenv("POSTROAD_PASSWORD", "r")

@@ -53,6 +53,7 @@ EXCLUDED = '<excludedDestinations><queue physicalName="private.>"/></excludedDes
 USERS = f"""
 [[user]]
 name = "root"
+groups = ["admin"]
 password = "r"
 [[user]]
 name = "site"

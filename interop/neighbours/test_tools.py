@@ -108,7 +108,7 @@ def test_clients_manage_the_broker_over_openwire(stack, tmp_path):
 
 
 def test_permissions_and_the_audit_log_apply_over_openwire(stack, tmp_path):
-    users = '[[user]]\nname = "root"\npassword = "p"\n'
+    users = '[[user]]\nname = "root"\ngroups = ["admin"]\npassword = "p"\n'
     for name, allowed in GRANTS.items():
         users += f'[[user]]\nname = "{name}"\npassword = "p"\ngroups = ["{name}"]\n'
         users += f'[[authority]]\nwho = "group:{name}"\nqueue = "pay.>"\nallow = {allowed}\n'

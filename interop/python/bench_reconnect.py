@@ -71,7 +71,7 @@ async def measure(members: list[Broker], clients: int, users: int) -> None:
 
 
 def make_member(stack: contextlib.ExitStack, users: int) -> Broker:
-    config = "".join(f'[[user]]\nname = "{name}"\npassword = "{password}"\n' for name, password in map(login_of, range(users)))
+    config = "".join(f'[[user]]\nname = "{name}"\ngroups = ["admin"]\npassword = "{password}"\n' for name, password in map(login_of, range(users)))
     member = Broker(stack.enter_context(tempfile.TemporaryDirectory()), config)
     stack.callback(member.end)
     return member

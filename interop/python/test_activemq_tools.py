@@ -15,6 +15,7 @@ BROWSER = {"User-Agent": "Mozilla/5.0 (X11; Linux x86_64; rv:140.0) Gecko/201001
 TEAMS = """
 [[user]]
 name = "root"
+groups = ["admin"]
 password = "p"
 [[user]]
 name = "pay"

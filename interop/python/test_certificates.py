@@ -28,6 +28,7 @@ name = "admin"
 password = "secret"
 [[user]]
 name = "shop"
+groups = ["admin"]
 certificate = true
 link = true
 [[queue]]

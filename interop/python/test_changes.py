@@ -185,7 +185,7 @@ def test_sync_deletes_policies_in_one_step(broker):
 @pytest.mark.parametrize("topic", ["", '[[topic]]\nname = "pay"\nsubscriptions = "network"\n'], ids=["local", "network"])
 def test_only_the_same_credentials_get_a_removed_users_subscription(make_broker, topic):
     def restart_with(password):
-        app = f'[[user]]\nname = "app"\npassword = "{password}"\n' if password else ""
+        app = f'[[user]]\nname = "app"\ngroups = ["admin"]\npassword = "{password}"\n' if password else ""
         broker.configure(user("admin") + topic + app)
         broker.restart()
 
@@ -211,7 +211,7 @@ def test_a_user_is_recognised_after_the_key_of_the_fast_verifiers_is_deleted(mak
     def subscribe():
         return broker.connect("c", user="app", password="p").receiver("pay/#", capability="topic", name="s", durable=True)
 
-    app = '[[user]]\nname = "app"\npassword = "p"\n'
+    app = '[[user]]\nname = "app"\ngroups = ["admin"]\npassword = "p"\n'
     broker = secured(make_broker, app)
     subscribe().detach()
     broker.connect(user="admin", password=PASSWORD).sender("topic://pay/eu").send("kept", durable=True)
@@ -230,7 +230,7 @@ def test_a_cluster_recognises_a_password_and_keeps_its_alarm_across_a_failover(m
 
     monkeypatch.setenv("POSTROAD_USER", "admin")
     monkeypatch.setenv("POSTROAD_PASSWORD", PASSWORD)
-    config = JOIN + '[[user]]\nname = "app"\npassword = "p"\n'
+    config = JOIN + '[[user]]\nname = "app"\ngroups = ["admin"]\npassword = "p"\n'
     cluster = Cluster(lambda words: secured(make_broker, config, words))
     subscribe().detach()
     leader = cluster.leader()
@@ -247,7 +247,7 @@ def test_a_cluster_recognises_a_password_and_keeps_its_alarm_across_a_failover(m
 def test_a_password_works_with_and_without_its_line_end(make_broker, monkeypatch):
     monkeypatch.setenv("SECRET", "word\n")
     far = make_broker(
-        '[[user]]\nname = "app"\npassword_env = "SECRET"\n[[user]]\nname = "A"\npassword = "word\\n"\nlink = true', name="far"
+        '[[user]]\nname = "app"\ngroups = ["admin"]\npassword_env = "SECRET"\n[[user]]\nname = "A"\ngroups = ["admin"]\npassword = "word\\n"\nlink = true', name="far"
     )
     for password in ("word", "word\n"):
         far.connect(user="app", password=password).close()

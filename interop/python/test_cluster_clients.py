@@ -94,12 +94,12 @@ def test_a_single_broker_admits_a_reconnect_storm_over_websocket(broker, send):
 
 def hashed_user(name, rounds, digest):
     salt = base64.b64encode(name.encode().ljust(16)).decode()
-    return f'[[user]]\nname = "{name}"\npassword_hash = "pbkdf2-sha256:{rounds}:{salt}:{base64.b64encode(digest).decode()}"\n'
+    return f'[[user]]\nname = "{name}"\ngroups = ["admin"]\npassword_hash = "pbkdf2-sha256:{rounds}:{salt}:{base64.b64encode(digest).decode()}"\n'
 
 
 def test_logins_that_wait_for_hashing_hold_up_no_other_user(make_broker, send):
     users = "".join(hashed_user(f"device-{n}", 10_000_000, bytes(32)) for n in range(200))
-    broker = make_broker(users + '[[user]]\nname = "app"\npassword = "secret"\n')
+    broker = make_broker(users + '[[user]]\nname = "app"\ngroups = ["admin"]\npassword = "secret"\n')
     devices = select.poll()
     for n in range(200):
         devices.register(send(broker.mqtt_port, connect_packet(f"d{n}", f"device-{n}", "secret")), select.POLLIN)

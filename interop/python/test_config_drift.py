@@ -234,7 +234,7 @@ def test_auto_creation_and_the_log_level_change_without_a_restart(broker):
 def test_an_export_has_no_secrets_and_gives_an_empty_diff(make_broker, monkeypatch):
     monkeypatch.setenv("POSTROAD_USER", "root")
     monkeypatch.setenv("POSTROAD_PASSWORD", "first-secret")
-    broker = make_broker('[[user]]\nname = "root"\npassword = "first-secret"')
+    broker = make_broker('[[user]]\nname = "root"\ngroups = ["admin"]\npassword = "first-secret"')
     broker.api.login = ("root", "first-secret")
     broker.api.must("PUT", "users", "app", body={"password": "second-secret", "groups": ["apps"]})
     assert "user app" in broker.cli("config", "diff").stdout
@@ -251,7 +251,7 @@ def test_an_export_has_no_secrets_and_gives_an_empty_diff(make_broker, monkeypat
 def test_an_export_gives_each_user_a_variable_and_keeps_references_to_variables(make_broker, monkeypatch):
     monkeypatch.setenv("TOKEN", "url-secret")
     names = ["app-1", "app_1", "app.1", "APP-1", "app--1"]
-    users = "".join(f'[[user]]\nname = "{name}"\npassword = "p"\n' for name in names)
+    users = "".join(f'[[user]]\nname = "{name}"\ngroups = ["admin"]\npassword = "p"\n' for name in names)
     bridge = '[[bridge]]\nname = "b"\nenabled = false\naddress = "ws://127.0.0.1:1/m?token=${TOKEN}"\nfetch = [{ from = "a" }]\n'
     broker = make_broker(users + bridge, start=False)
     broker.config.write_text("expand_env = true\n" + broker.config.read_text())

@@ -303,7 +303,7 @@ def test_one_data_folder_serves_one_broker(broker, make_broker):
 
 
 def test_passwords_are_checked(make_broker):
-    broker = make_broker('[security]\nmode = "secure"\n\n[[user]]\nname = "u"\npassword = "secret"\n')
+    broker = make_broker('[security]\nmode = "secure"\n\n[[user]]\nname = "u"\ngroups = ["admin"]\npassword = "secret"\n')
     client = Client(broker.amqp_port, user="u", password="secret")
     client.close()
     with pytest.raises(ConnectionError):

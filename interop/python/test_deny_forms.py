@@ -6,7 +6,7 @@ import pytest
 
 from harness import Refused, await_idle, proves
 
-USERS = '[[user]]\nname = "root"\npassword = "p"\n' + "".join(
+USERS = '[[user]]\nname = "root"\ngroups = ["admin"]\npassword = "p"\n' + "".join(
     f'[[user]]\nname = "{user}"\npassword = "p"\ngroups = ["staff"]\n' for user in ("jo", "temp")
 )
 RIGHTS = ["send", "receive", "browse", "manage", "view", "connect", "link"]

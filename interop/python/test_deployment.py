@@ -76,7 +76,7 @@ def test_variables_are_values_and_survive_an_export(make_broker, monkeypatch):
 def test_a_user_with_a_hash_logs_in_with_the_password_only(make_broker):
     first, second = (run("user", "hash", text=f"{word}\n").stdout.strip() for word in ("first", "second"))
     assert run("user", "hash").returncode == 2
-    user = '[[user]]\nname = "root"\npassword_hash = "{}"'.format
+    user = '[[user]]\nname = "root"\ngroups = ["admin"]\npassword_hash = "{}"'.format
     broker = make_broker(user(first))
 
     def status(password):

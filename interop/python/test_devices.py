@@ -26,6 +26,7 @@ login_timeout = "2m"
 mode = "secure"
 [[user]]
 name = "root"
+groups = ["admin"]
 password = "r"
 [[topic]]
 name = "dev"

@@ -377,7 +377,7 @@ def test_an_at_sign_names_a_broker_in_a_network(make_broker):
 
 
 def test_an_at_sign_gives_no_access_to_another_queue(make_broker):
-    users = '[[user]]\nname = "root"\npassword = "p"\n[[user]]\nname = "u"\npassword = "p"\ngroups = []\n'
+    users = '[[user]]\nname = "root"\ngroups = ["admin"]\npassword = "p"\n[[user]]\nname = "u"\npassword = "p"\ngroups = []\n'
     entries = "".join(f'[[authority]]\nqueue = "{name}"\nwho = "user:u"\nallow = ["send"]\n' for name in ("a", "b%40x"))
     broker = in_dialect(make_broker, config=users + entries, auto_create=True)
     Program(broker, user="u", password="p").send("/queue/b@x", "allowed")

@@ -149,7 +149,7 @@ def test_an_imported_dead_letter_goes_back_to_its_subscription(broker):
 )
 def test_a_dead_letter_header_needs_permissions(make_broker, allow, at_jobs, is_kept):
     broker = make_broker(
-        '[[user]]\nname = "ops"\npassword = "word"\n[[user]]\nname = "app"\npassword = "word"\ngroups = ["apps"]\n'
+        '[[user]]\nname = "ops"\ngroups = ["admin"]\npassword = "word"\n[[user]]\nname = "app"\npassword = "word"\ngroups = ["apps"]\n'
         + "".join(
             f'[[queue]]\nname = "{name}"\n[[authority]]\nwho = "user:app"\nqueue = "{name}"\nallow = {json.dumps(rights)}\n'
             for name, rights in [("kept", allow), ("jobs", [at_jobs])]

@@ -91,9 +91,9 @@ def test_create_gives_the_same_queue_after_auto_creation(make_broker):
 def test_secrets_and_includes_come_from_variables(make_broker, monkeypatch):
     for name, value in {"STAGE": "prod", "SECRET": "word\n", "POSTROAD_USER": "a", "POSTROAD_PASSWORD": "word\r\n"}.items():
         monkeypatch.setenv(name, value)
-    broker = make_broker('[[user]]\nname = "a"\npassword_env = "SECRET"', start=False)
+    broker = make_broker('[[user]]\nname = "a"\ngroups = ["admin"]\npassword_env = "SECRET"', start=False)
     broker.config.write_text('expand_env = true\ninclude = ["${STAGE}-*.toml"]\n' + broker.config.read_text())
-    (broker.folder / "prod-users.toml").write_text('[[user]]\nname = "b"\npassword = "${SECRET}"')
+    (broker.folder / "prod-users.toml").write_text('[[user]]\nname = "b"\ngroups = ["admin"]\npassword = "${SECRET}"')
     assert broker.start().cli("status").returncode == 0
     for user in "ab":
         broker.api.login = (user, "word")
@@ -173,7 +173,7 @@ def test_diff_and_export_follow_the_replication_of_a_cluster(make_broker):
 def test_sync_deletes_users_but_nothing_that_the_caller_is_denied(make_broker):
     deny = '[[authority]]\nwho = "user:ops"\nqueue = "hr.>"\ndeny = ["manage"]\n'
     deny += '[[authority]]\nwho = "user:ops"\nallow = ["manage", "view"]\n'
-    users = '[[user]]\nname = "root"\npassword = "p"\n[[user]]\nname = "ops"\npassword = "p"\ngroups = []\n'
+    users = '[[user]]\nname = "root"\ngroups = ["admin"]\npassword = "p"\n[[user]]\nname = "ops"\npassword = "p"\ngroups = []\n'
     broker = make_broker(users + deny)
     broker.api.login = ("root", "p")
     broker.queues("hr.pay")
@@ -199,7 +199,7 @@ def test_create_defines_a_queue_that_a_link_created_for_transit(make_broker):
 
 
 def test_a_reload_of_an_empty_file_locks_nobody_out(make_broker):
-    broker = make_broker('[[user]]\nname = "root"\npassword = "p"\n' + FILE)
+    broker = make_broker('[[user]]\nname = "root"\ngroups = ["admin"]\npassword = "p"\n' + FILE)
     broker.api.login = ("root", "p")
     broker.config.write_text("")
     answer = broker.api.call("POST", "config", "reload")

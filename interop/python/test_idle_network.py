@@ -84,7 +84,7 @@ def test_a_failure_names_the_broker_and_the_link(chain):
 
 
 def test_a_broker_with_users_needs_credentials(make_broker):
-    broker = make_broker('[[user]]\nname = "root"\npassword = "p@ss"')
+    broker = make_broker('[[user]]\nname = "root"\ngroups = ["admin"]\npassword = "p@ss"')
     with pytest.raises(AssertionError, match="status 401"):
         await_idle(broker, within=0)
     broker.api.login = ("root", "p@ss")

@@ -37,7 +37,7 @@ def imported(make_broker, logins):
         assert done.returncode == 0, done.stderr
         text = done.stdout.replace(':8161"', f':{broker.http_port}"') + '\n[storage]\nsegment_size = "8MiB"\n'
         if "\n[[user]]" in text:
-            text += '[[user]]\nname = "root"\npassword = "r"\n'
+            text += '[[user]]\nname = "root"\ngroups = ["admin"]\npassword = "r"\n'
             broker.api.login = ("root", "r")
         broker.options = f"--url {broker.api.root}" + " --user root --password r" * logins
         broker.config.write_text(edit(text))

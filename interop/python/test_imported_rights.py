@@ -46,7 +46,7 @@ def imported(make_broker, tmp_path):
         assert done.returncode == 0, done.stderr
         tables = (tmp_path / "imported.toml").read_text().split("\n\n")
         config = "\n\n".join(table for table in tables if "[broker]" not in table and "[[listener]]" not in table)
-        broker = make_broker(f'{config}\n[[user]]\nname = "root"\npassword = "secret"\n')
+        broker = make_broker(f'{config}\n[[user]]\nname = "root"\ngroups = ["admin"]\npassword = "secret"\n')
         broker.api.login = ("root", "secret")
         return broker
     return start
@@ -157,7 +157,7 @@ SET AUTHREC PROFILE('OLD') PRINCIPAL('relay') OBJTYPE(QUEUE) AUTHADD(PUT)
     assert "must be another local queue" in report
     add_users(broker, "app", "gone", "relay")
     with open(broker.config, "a") as config:
-        config.write(f'[[user]]\nname = "root"\npassword = "{PASSWORD}"\n')
+        config.write(f'[[user]]\nname = "root"\ngroups = ["admin"]\npassword = "{PASSWORD}"\n')
     broker.api.login = ("root", PASSWORD)
     app = connect(broker.start(), "app")
     for client, address in [(app, "PAY"), (app, "REMOTE"), (connect(broker, "relay"), "ANY@OLD")]:

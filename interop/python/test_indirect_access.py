@@ -14,6 +14,7 @@ CONFIG = """
 [[virtual_topic]]
 [[user]]
 name = "root"
+groups = ["admin"]
 password = "p"
 [[user]]
 name = "pay"

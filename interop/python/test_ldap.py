@@ -17,6 +17,7 @@ MEMBERS = {"shops": ["ann", *ODD], "operators": ["olga"], "admin": ["mallory", "
 LOCAL = """
 [[user]]
 name = "root"
+groups = ["admin"]
 password = "local"
 [[queue]]
 name = "orders"

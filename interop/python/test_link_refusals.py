@@ -131,7 +131,7 @@ def _other_product(listener):
 
 
 def test_a_wrong_password_is_named(make_broker):
-    users = '[[user]]\nname = "bridge"\npassword = "right"\nlink = true\nbrokers = ["A"]\n'
+    users = '[[user]]\nname = "bridge"\ngroups = ["admin"]\npassword = "right"\nlink = true\nbrokers = ["A"]\n'
     a, b = make_broker(name="A"), make_broker(users, name="B")
     password = a.folder / "password"
     password.write_text("wrong")

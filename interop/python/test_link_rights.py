@@ -10,6 +10,7 @@ from test_topics_links import known
 USERS = """
 [[user]]
 name = "root"
+groups = ["admin"]
 password = "r"
 [[user]]
 name = "site"

@@ -142,6 +142,6 @@ def test_a_leaf_works_with_an_old_broker_behind_its_hub(make_broker):
 def test_a_link_connects_with_a_password_that_has_a_line_end(make_broker, monkeypatch, earlier):
     monkeypatch.setenv("SECRET", "word\n")
     a = make_broker(name="A", start=False)
-    b = make_broker('[[user]]\nname = "A"\npassword_env = "SECRET"\nlink = true', name="B", start=False)
+    b = make_broker('[[user]]\nname = "A"\ngroups = ["admin"]\npassword_env = "SECRET"\nlink = true', name="B", start=False)
     (a if earlier == "A" else b).program = BEFORE
     a.start().link(b.start(), auth={"user": "A", "password_env": "SECRET"})

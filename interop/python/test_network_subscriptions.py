@@ -205,7 +205,7 @@ def test_the_log_names_durable_subscriptions_from_before_the_setting(make_broker
 
 def test_a_broker_without_logins_ends_no_local_filter_at_one_with_logins(make_broker):
     topic = '[[topic]]\nname = "net"\nsubscriptions = "network"\n'
-    users = '[[user]]\nname = "root"\npassword = "r"\n[[user]]\nname = "site"\npassword = "s"\nlink = true\nbrokers = ["A"]\n'
+    users = '[[user]]\nname = "root"\ngroups = ["admin"]\npassword = "r"\n[[user]]\nname = "site"\ngroups = ["admin"]\npassword = "s"\nlink = true\nbrokers = ["A"]\n'
     lax, strict = make_broker(topic, name="A"), make_broker(topic + users, name="B")
     strict.api.login = ("root", "r")
     (lax.folder / "password").write_text("s")
@@ -235,7 +235,7 @@ def test_a_broker_without_logins_ends_no_local_filter_at_one_with_logins(make_br
 @pytest.mark.parametrize("clean", [False, True])
 def test_another_user_takes_nothing_over_with_a_client_id_at_another_broker(make_broker, clean):
     config = '[[topic]]\nname = "net"\nsubscriptions = "network"\n[[authority]]\nwho = "anyone"\nallow = ["send", "receive"]\n'
-    config += '[[user]]\nname = "root"\npassword = "p"\nlink = true\nbrokers = ["A"]\n'
+    config += '[[user]]\nname = "root"\ngroups = ["admin"]\npassword = "p"\nlink = true\nbrokers = ["A"]\n'
     config += "".join(f'[[user]]\nname = "{user}"\npassword = "p"\ngroups = []\n' for user in ("owner", "other"))
     home, away = (make_broker(config, name=name) for name in "AB")
     home.api.login = away.api.login = ("root", "p")

@@ -51,7 +51,7 @@ def test_an_accepted_connection_has_the_exclude_of_the_defined_link(pair, order)
 
 
 def test_a_refused_link_without_to_filters_the_connection_of_its_peer(make_broker, tmp_path):
-    users = '[[user]]\nname = "root"\npassword = "p"\nlink = true\nbrokers = ["*"]\n[[queue]]\nname = "INBOX"\n[[queue]]\nname = "SHARED"\n'
+    users = '[[user]]\nname = "root"\ngroups = ["admin"]\npassword = "p"\nlink = true\nbrokers = ["*"]\n[[queue]]\nname = "INBOX"\n[[queue]]\nname = "SHARED"\n'
     a, b = make_broker(users, name="A"), make_broker(users, name="B")
     a.api.login = b.api.login = ("root", "p")
     (tmp_path / "password").write_text("p")
@@ -72,7 +72,7 @@ def test_a_refused_link_without_to_filters_the_connection_of_its_peer(make_broke
 
 
 def test_publications_that_a_peer_may_not_send_block_no_others(make_broker, tmp_path):
-    users = '[[user]]\nname = "root"\npassword = "p"\n[[user]]\nname = "B"\npassword = "p"\nlink = true\ngroups = []\n'
+    users = '[[user]]\nname = "root"\ngroups = ["admin"]\npassword = "p"\n[[user]]\nname = "B"\npassword = "p"\nlink = true\ngroups = []\n'
     entry = '[[topic]]\nname = "open"\n[[authority]]\nwho = "user:B"\ntopic = "open"\nallow = ["send"]\n'
     entry += '[[user_limits]]\nwho = "user:B"\ndead_letters = 2\n'
     a, b = make_broker(users + entry, name="A"), make_broker(name="B")

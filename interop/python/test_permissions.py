@@ -11,7 +11,7 @@ from harness.mqtt import Device
 from harness.ports import free_ports
 from harness.rest import Rest
 
-USERS = '[[user]]\nname = "root"\npassword = "r"\n[[user]]\nname = "app"\npassword = "p"\ngroups = []\n'
+USERS = '[[user]]\nname = "root"\ngroups = ["admin"]\npassword = "r"\n[[user]]\nname = "app"\npassword = "p"\ngroups = []\n'
 NETWORK = '[[topic]]\nname = "SYSTEM.BASE.TOPIC"\nsubscriptions = "network"\n[[topic]]\nname = "hr"\n[[topic]]\nname = "news"\n'
 STOPPED_BRIDGE = {"address": "amqp://127.0.0.1:1", "enabled": False}
 
@@ -107,7 +107,7 @@ def test_an_operator_is_warned_of_an_inherited_session(make_broker):
     # A session from before authentication belongs to whoever gets its user's name.
     broker = make_broker()
     Device(broker.mqtt_port, "till", clean=False, expiry=600, user="kim", password="k").connect()
-    broker.config.write_text(broker.config.read_text() + '\n[[user]]\nname = "root"\npassword = "p"\n')
+    broker.config.write_text(broker.config.read_text() + '\n[[user]]\nname = "root"\ngroups = ["admin"]\npassword = "p"\n')
     broker.api.login = ("root", "p")
     broker.restart()
     assert "MQTT sessions" in str(broker.api.must("PUT", "users", "kim", body={"groups": []}))

@@ -9,13 +9,13 @@ from harness.broker import BEFORE, BINARY, ROOT
 from harness.rest import Rest
 
 ALL = ["send", "receive", "browse", "manage", "view"]
-USERS = '[[user]]\nname = "root"\npassword = "p"\n[[user]]\nname = "ops"\npassword = "p"\ngroups = ["ops"]\n'
+USERS = '[[user]]\nname = "root"\ngroups = ["admin"]\npassword = "p"\n[[user]]\nname = "ops"\npassword = "p"\ngroups = ["ops"]\n'
 
 
 def linked(make_broker, near_binary=BINARY, far_binary=BINARY, operators="manage"):
     """Two brokers with the same users, each with one message in `pay.in` and in `hr.in`."""
     near = make_broker(USERS, name="near", start=False)
-    far = make_broker(USERS + '[[user]]\nname = "near"\npassword = "p"\nlink = true\n', name="far", start=False)
+    far = make_broker(USERS + '[[user]]\nname = "near"\ngroups = ["admin"]\npassword = "p"\nlink = true\n', name="far", start=False)
     for broker, binary in ((near, near_binary), (far, far_binary)):
         broker.program, broker.api.login = binary, ("root", "p")
         broker.start().queues("pay.in", "pay.out", "hr.in")

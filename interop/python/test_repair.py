@@ -109,7 +109,7 @@ def test_an_event_that_its_channel_still_has_is_repaired_into_a_queue(broker):
 
 
 def test_an_operator_needs_permissions_and_becomes_the_sender_of_its_edit(make_broker):
-    users = '[[user]]\nname = "root"\npassword = "p"\n[[user]]\nname = "pat"\npassword = "p"\ngroups = []\n'
+    users = '[[user]]\nname = "root"\ngroups = ["admin"]\npassword = "p"\n[[user]]\nname = "pat"\npassword = "p"\ngroups = []\n'
     broker = make_broker(users)
     broker.api.login = ("root", "p")
     broker.queues("orders", "other")
@@ -134,7 +134,7 @@ def test_an_operator_needs_permissions_and_becomes_the_sender_of_its_edit(make_b
 
 
 def test_an_edit_reaches_a_reply_to_address_only_if_the_operator_may_send_there(make_broker):
-    broker = make_broker('[[user]]\nname = "root"\npassword = "p"\n[[user]]\nname = "pat"\npassword = "p"\ngroups = []\n')
+    broker = make_broker('[[user]]\nname = "root"\ngroups = ["admin"]\npassword = "p"\n[[user]]\nname = "pat"\npassword = "p"\ngroups = []\n')
     broker.api.login = ("root", "p")
     broker.queues("orders", "closed", "open")
     pat = Rest(broker.http_port)

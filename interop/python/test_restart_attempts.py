@@ -84,7 +84,7 @@ def test_a_close_by_an_operator_uses_up_an_attempt(make_broker, durable):
 
 
 def test_the_end_of_a_login_uses_up_no_attempt(make_broker):
-    broker = make_broker('[[user]]\nname = "root"\npassword = "r"\n')
+    broker = make_broker('[[user]]\nname = "root"\ngroups = ["admin"]\npassword = "r"\n')
     broker.api.login = ("root", "r")
     broker.queues("q", max_delivery_attempts=1)
     password = broker.api.must("PUT", "users", "worker", body={"groups": ["admin"]})["password"]

@@ -28,7 +28,7 @@ def with_tls(broker, more, certificate="tls/broker"):
     ports = free_ports(2)
     ways = zip(("amqp", "http"), ports, strict=True)
     listeners = "".join(f'[[listener]]\nprotocol = "{name}"\naddress = "127.0.0.1:{port}"\ntls = true\n' for name, port in ways)
-    users = "".join(f'[[user]]\nname = "{name}"\ncertificate = true\n' for name in ("till", "other"))
+    users = "".join(f'[[user]]\nname = "{name}"\ngroups = ["admin"]\ncertificate = true\n' for name in ("till", "other"))
     broker.configure(f'{listeners}{users}[tls]\ncertificate = "{certificate}.pem"\nkey = "{certificate}.key"\n{more}')
     broker.start()
     return ports

@@ -19,6 +19,7 @@ from harness.stomp import Program
 CONFIG = """
 [[user]]
 name = "root"
+groups = ["admin"]
 password = "r00t"
 [[user]]
 name = "jo"

@@ -18,7 +18,7 @@ from harness.stomp import Program
 RIGHTS = ["send", "receive", "browse", "manage", "view"]
 # The other team's name is in all of its names. Its data, which no request repeats, has the second marker.
 OURS, THEIRS, DATA = "pay", "pax", "pax-private"
-USERS = '[[user]]\nname = "root"\npassword = "p"\n' + "".join(
+USERS = '[[user]]\nname = "root"\ngroups = ["admin"]\npassword = "p"\n' + "".join(
     f'[[user]]\nname = "{user}"\npassword = "p"\ngroups = []\n' for user in ("us", "them")
 )
 LEAVES = ["a.1", "a.2", "b.1", "b.2"]

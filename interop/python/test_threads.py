@@ -15,6 +15,7 @@ threads = 3
 mode = "secure"
 [[user]]
 name = "root"
+groups = ["admin"]
 password = "r"
 [[authority]]
 topic = "line"

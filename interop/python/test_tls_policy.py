@@ -39,6 +39,7 @@ link = true
 brokers = ["B"]
 [[user]]
 name = "shop"
+groups = ["admin"]
 certificate = true
 """
 LINK = '[[link]]\nname = "B"\naddress = ["amqps://localhost:1"]\ntls_min_version = "1.3"\n'

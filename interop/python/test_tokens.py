@@ -17,7 +17,7 @@ from harness.rest import Rest
 from harness.stomp import Program
 from harness.waiting import PATIENCE_S
 
-ROOT = '[[user]]\nname = "root"\npassword = "r"\n'
+ROOT = '[[user]]\nname = "root"\ngroups = ["admin"]\npassword = "r"\n'
 METHOD = "OAUTH2-JWT"
 AUTH, DISCONNECT, NOT_AUTHORIZED = 0xF0, 0xE0, 0x87
 

@@ -8,7 +8,7 @@ from harness import Refused, eventually, proves
 from harness.rest import Rest
 from harness.stomp import Program
 
-USERS = '[[user]]\nname = "root"\npassword = "r"\n[[user]]\nname = "app"\npassword = "p"\ngroups = []\n'
+USERS = '[[user]]\nname = "root"\ngroups = ["admin"]\npassword = "r"\n[[user]]\nname = "app"\npassword = "p"\ngroups = []\n'
 
 
 def test_a_channel_and_a_queue_answer_to_their_names_with_a_slash(make_broker):

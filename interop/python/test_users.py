@@ -9,6 +9,7 @@ ADMIN = """
 mode = "secure"
 [[user]]
 name = "root"
+groups = ["admin"]
 password = "r"
 """
 

@@ -14,6 +14,7 @@ name = "admin"
 password = "the password of admin"
 [[user]]
 name = "X"
+groups = ["admin"]
 password = "the password of X"
 link = true
 """

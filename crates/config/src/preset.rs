@@ -135,7 +135,8 @@ impl Config {
         overlay(&mut document, &json!({ "auto_create": { "enabled": true } }));
         overlay(&mut document, &preset.map(Preset::tables).unwrap_or_default());
         if let Some(name) = admin {
-            overlay(&mut document, &json!({ "user": [{ "name": name, "password_env": ADMIN_PASSWORD }] }));
+            let user = json!({ "name": name, "groups": ["admin"], "password_env": ADMIN_PASSWORD });
+            overlay(&mut document, &json!({ "user": [user] }));
         }
         let (config, report) = parse("the command line", &document.to_string(), options);
         let config = config.ok_or(report)?;

@@ -52,7 +52,7 @@ def has_logins(broker):
 def add_root(broker):
     """Add the administrator that the test uses for REST."""
     with open(broker.config, "a") as config:
-        config.write(f'\n[[user]]\nname = "root"\npassword = "{PASSWORD}"\n')
+        config.write(f'\n[[user]]\nname = "root"\ngroups = ["admin"]\npassword = "{PASSWORD}"\n')
     broker.api.login = ("root", PASSWORD)
 
 

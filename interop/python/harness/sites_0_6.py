@@ -35,6 +35,7 @@ who = "anyone"
 allow = ["receive"]
 [[user]]
 name = "peer"
+groups = ["admin"]
 password = "{PASSWORD}"
 link = true
 brokers = ["I"]

@@ -105,7 +105,7 @@ impl Member {
                 "[tls]\ncertificate = '{files}/broker.pem'\nkey = '{files}/broker.key'\nca = '{files}/ca.pem'\n\
                  [[listener]]\nprotocol = 'http'\naddress = '127.0.0.1:{https}'\ntls = true\n\
                  [[listener]]\nprotocol = 'amqp'\naddress = '127.0.0.1:{client_port}'\ntls = true\n\
-                 [[user]]\nname = '{LOGIN}'\npassword = '{LOGIN}'\n"
+                 [[user]]\nname = '{LOGIN}'\ngroups = ['admin']\npassword = '{LOGIN}'\n"
             );
             let options = if https == ports[0] { Vec::new() } else { join.to_vec() };
             Ok(Self { https, tables, client_port, options, ca: tls.join("ca.pem") })

@@ -33,13 +33,16 @@ fn values_that_are_not_expanded_get_a_warning() {
         ("[broker]\ndata_dir = '~/postroad'", "not expanded"),
         ("[broker]\ndata_dir = \"D:\\temp\\broker\"", "control character"),
         ("[broker]\ndata_dir = 'D:\\temp'", "Windows"),
-        ("[[user]]\nname = 'ops'\npassword = '${OPS}'", "password_env"),
-        ("[[user]]\nname = 'ops'\npassword_file = '$HOME/secret'", "not expanded"),
+        ("[[user]]\nname = 'ops'\ngroups = ['admin']\npassword = '${OPS}'", "password_env"),
+        ("[[user]]\nname = 'ops'\ngroups = ['admin']\npassword_file = '$HOME/secret'", "not expanded"),
     ] {
         let (config, report) = parse("postroad.toml", text, &Options::default());
         assert!(config.is_some() && report.to_string().contains(expected), "{text}: {report}");
     }
-    let (_, report) =
-        parse("postroad.toml", "[[user]]\nname = 'ops'\npassword = '$3cret~'", &Options::default());
+    let (_, report) = parse(
+        "postroad.toml",
+        "[[user]]\nname = 'ops'\ngroups = ['admin']\npassword = '$3cret~'",
+        &Options::default(),
+    );
     assert!(report.diagnostics.is_empty(), "{report}");
 }

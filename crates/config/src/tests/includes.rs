@@ -88,7 +88,8 @@ fn variables_give_texts_numbers_and_booleans_only_on_request() {
 #[test]
 fn a_password_hash_has_one_form_and_is_never_quoted() {
     let (salt, hash) = ("c2FsdHNhbHRzYWx0c2FsdA==", format!("{}=", "A".repeat(43)));
-    let user = |text: &str| read(&format!("[[user]]\nname = 'u'\npassword_hash = '{text}'"));
+    let user =
+        |text: &str| read(&format!("[[user]]\nname = 'u'\ngroups = ['admin']\npassword_hash = '{text}'"));
     let good = format!("pbkdf2-sha256:600000:{salt}:{hash}");
     assert_eq!(user(&good).0.unwrap().users[0].password_hash(), Some(good.as_str()));
     for bad in [

@@ -164,9 +164,11 @@ fn users_are_there_to_be_asked_for() {
         r#"
         [[user]]
         name = "u"
+        groups = ["admin"]
         password_env = "U"
         [[user]]
         name = "bridge"
+        groups = ["admin"]
         password_env = "B"
         link = true
     "#,

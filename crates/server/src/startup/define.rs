@@ -624,8 +624,9 @@ mod tests {
     fn what_counts_from_a_start_on_is_named() {
         let file = ReadFile::default().then(&config(FILE), &Reload::default());
         assert_eq!(file.line(Noun::Queue, "q"), Some(3));
-        let changed =
-            config(&format!("{FILE}\n[limits]\nmax_links = 5\n[[user]]\nname = \"u\"\npassword = \"p\""));
+        let changed = config(&format!(
+            "{FILE}\n[limits]\nmax_links = 5\n[[user]]\nname = \"u\"\ngroups = [\"admin\"]\npassword = \"p\""
+        ));
         assert_eq!(file.needs_restart(&changed), ["[limits]", "[security]"]);
     }
 }

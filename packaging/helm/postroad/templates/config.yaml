@@ -12,6 +12,7 @@ data:
 
     [[user]]
     name = "admin"
+    groups = ["admin"]
     password_file = "secrets/admin"
     {{- range $protocol, $port := include "postroad.ports" . | fromYaml }}
 

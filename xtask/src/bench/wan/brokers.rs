@@ -100,11 +100,11 @@ fn postroad(
         ["bulk", "urgent", "replies"].map(|name| format!("[[queue]]\nname = '{name}'\n")).concat();
     tables += &format!(
         "[tls]\ncertificate = '{tls}/broker.pem'\nkey = '{tls}/broker.key'\nca = '{tls}/ca.pem'\n\
-         [[user]]\nname = '{LOGIN}'\npassword = '{LOGIN}'\n"
+         [[user]]\nname = '{LOGIN}'\ngroups = ['admin']\npassword = '{LOGIN}'\n"
     );
     if is_hub {
         tables += &format!(
-            "[[user]]\nname = 'branch'\npassword = '{LOGIN}'\nlink = true\n\
+            "[[user]]\nname = 'branch'\ngroups = ['admin']\npassword = '{LOGIN}'\nlink = true\n\
              [[listener]]\nprotocol = 'amqp'\naddress = '{HUB}:{LINK_PORT}'\ntls = true\n"
         );
         if link.has_both_ends {

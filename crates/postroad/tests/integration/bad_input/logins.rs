@@ -6,8 +6,8 @@ use postroad_amqp_codec::frame::write_sasl_frame;
 use postroad_amqp_codec::sasl::{SaslBody, SaslCode, SaslInit};
 use std::time::{Duration, Instant};
 
-const USERS: &str = "[[user]]\nname = \"jo\"\npassword = \"right\"\n";
-const OTHERS: &str = "[[user]]\nname = \"al\"\npassword = \"right\"\n";
+const USERS: &str = "[[user]]\nname = \"jo\"\ngroups = [\"admin\"]\npassword = \"right\"\n";
+const OTHERS: &str = "[[user]]\nname = \"al\"\ngroups = [\"admin\"]\npassword = \"right\"\n";
 const SASL: &[u8] = b"AMQP\x03\x01\0\0";
 
 /// What comes of a login with SASL PLAIN, and the connection.
@@ -61,7 +61,8 @@ fn a_removed_user_is_out_at_once_and_a_new_one_gets_in() {
         peer
     };
     let (mut leaver, mut other) = (open("jo"), open("al"));
-    let new = "[[user]]\nname = \"new\"\npassword = \"right\"\n[limits]\nmax_sessions = 9\n";
+    let new =
+        "[[user]]\nname = \"new\"\ngroups = [\"admin\"]\npassword = \"right\"\n[limits]\nmax_sessions = 9\n";
     broker.reload(&[OTHERS, new].concat());
     leaver.expect_close("amqp:unauthorized-access");
     broker.wait_for_all(&["configuration reloaded", "needs_restart=[limits]"]);
@@ -70,7 +71,7 @@ fn a_removed_user_is_out_at_once_and_a_new_one_gets_in() {
     other.is_alive(0);
     assert_eq!(log_in(&broker, "jo", "right").0, SaslCode::Auth);
     // What can't be read changes nothing.
-    broker.reload("[[user]]\nname = \"al\"\npassword_file = \"missing\"\n");
+    broker.reload("[[user]]\nname = \"al\"\ngroups = [\"admin\"]\npassword_file = \"missing\"\n");
     broker.wait_for("failed to reload the configuration");
     open("new");
     other.is_alive(1);

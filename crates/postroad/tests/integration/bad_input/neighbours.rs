@@ -279,8 +279,9 @@ fn refused(broker: &Broker, peer: Peer, open: &Open, said: &str) {
 
 #[test]
 fn a_user_connects_only_as_the_broker_that_the_user_stands_for() {
-    let user =
-        |name: &str, more: &str| format!("[[user]]\nname = \"{name}\"\npassword = \"{name}\"\n{more}\n");
+    let user = |name: &str, more: &str| {
+        format!("[[user]]\nname = \"{name}\"\ngroups = [\"admin\"]\npassword = \"{name}\"\n{more}\n")
+    };
     let users = [
         user("admin", ""),
         user("B", "link = true"),

@@ -83,7 +83,8 @@ fn a_reload_says_what_it_took_and_what_needs_a_restart() {
 
 #[test]
 fn new_users_can_log_in_after_a_reload() {
-    let user = |name: &str| format!("[[user]]\nname = \"{name}\"\npassword = \"s3cret\"\n");
+    let user =
+        |name: &str| format!("[[user]]\nname = \"{name}\"\ngroups = [\"admin\"]\npassword = \"s3cret\"\n");
     let broker = Broker::start(&user("jo"));
     let login = ["--user", "mo", "--password", "s3cret"];
     let list = |login: &[&str]| broker.run(&[&["queue", "list"], login].concat()).status.code();

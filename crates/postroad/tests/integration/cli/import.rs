@@ -106,7 +106,7 @@ fn files_of_windows_are_read_and_those_of_other_products_are_named() {
         assert!(said.contains(expected), "{said}");
     }
     let config = path(&folder, "postroad.toml");
-    std::fs::write(&config, "[[user]]\nname = 'ops'\npassword_file = 'input'").unwrap();
+    std::fs::write(&config, "[[user]]\nname = 'ops'\ngroups = ['admin']\npassword_file = 'input'").unwrap();
     let said = with("secret \r\n", &["check", &config]);
     assert!(said.contains("ends with a space") && said.contains("0 errors, 1 warning"), "{said}");
 }

@@ -260,7 +260,7 @@ fn publishing_to_a_queue_by_mistake_is_refused() {
 
 #[test]
 fn users_log_in() {
-    let broker = Broker::start("[[user]]\nname = \"jo\"\npassword = \"s3cret\"\n");
+    let broker = Broker::start("[[user]]\nname = \"jo\"\ngroups = [\"admin\"]\npassword = \"s3cret\"\n");
     let without = broker.refuses(&["queue", "list"]);
     assert!(without.contains("[LOGIN_REQUIRED]") && without.contains("help: specify --user"), "{without}");
     let refused = broker.refuses(&["queue", "list", "--user", "jo", "--password", "wrong"]);

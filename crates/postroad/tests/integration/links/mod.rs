@@ -118,8 +118,8 @@ async fn messages_cross_once_and_in_order_while_both_brokers_are_killed() {
 
 #[tokio::test]
 async fn a_broker_logs_in_as_a_user_who_may_link() {
-    let users = "[[queue]]\nname = \"PAY\"\n[[user]]\nname = \"clerk\"\npassword = \"c\"\n\
-                 [[user]]\nname = \"bridge\"\npassword = \"b\"\nlink = true\nbrokers = [\"A\"]\n";
+    let users = "[[queue]]\nname = \"PAY\"\n[[user]]\nname = \"clerk\"\ngroups = [\"admin\"]\npassword = \"c\"\n\
+                 [[user]]\nname = \"bridge\"\ngroups = [\"admin\"]\npassword = \"b\"\nlink = true\nbrokers = [\"A\"]\n";
     let mut b = Node::new("B", users);
     b.start();
     let mut a = Node::new("A", "");

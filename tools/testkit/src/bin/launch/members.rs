@@ -40,7 +40,7 @@ impl Template {
         }
         if ["user", "ldap", "oauth"].iter().any(|table| file.contains_key(*table)) {
             let mut users = file.get("user").and_then(Value::as_array).cloned().unwrap_or_default();
-            users.push(toml! { name = USER password_hash = PASSWORD_HASH }.into());
+            users.push(toml! { name = USER groups = ["admin"] password_hash = PASSWORD_HASH }.into());
             file.insert("user".into(), users.into());
         }
         Ok(Self { path: path.to_owned(), file, listeners, http_port, has_member_tls })

@@ -35,6 +35,7 @@ class TlsPolicyTest {
             client_ca = "%1$s/tls/client-ca.pem"
             [[user]]
             name = "clerk"
+            groups = ["admin"]
             password = "s3cret-enough"
             certificate = true
             """;
