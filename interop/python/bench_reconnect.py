@@ -71,7 +71,8 @@ async def measure(members: list[Broker], clients: int, users: int) -> None:
 
 
 def make_member(stack: contextlib.ExitStack, users: int) -> Broker:
-    config = "".join(f'[[user]]\nname = "{name}"\ngroups = ["admin"]\npassword = "{password}"\n' for name, password in map(login_of, range(users)))
+    table = '[[user]]\nname = "{}"\ngroups = ["admin"]\npassword = "{}"\n'.format
+    config = "".join(table(*login_of(number)) for number in range(users))
     member = Broker(stack.enter_context(tempfile.TemporaryDirectory()), config)
     stack.callback(member.end)
     return member

@@ -61,7 +61,8 @@ def test_nested_and_primary_groups(domain, make_broker, monkeypatch, resolve):
     recipe = re.search(r"### Active Directory\n```toml\n(.*?)```", (ROOT / "docs/tasks/company-logins.md").read_text(), re.S)[1]
     recipe, replaced = re.subn(r"url = .*", f'url = "ldap://{HOST}"\nstart_tls = false\ntimeout = "25s"', recipe)
     assert replaced == 1
-    broker = make_broker('[[user]]\nname = "root"\ngroups = ["admin"]\npassword = "r"\n' + recipe.replace("groups = true", f"groups = {resolve}"))
+    root = '[[user]]\nname = "root"\ngroups = ["admin"]\npassword = "r"\n'
+    broker = make_broker(root + recipe.replace("groups = true", f"groups = {resolve}"))
     broker.api.login = ("root", "r")
 
     def ask(user, *path):

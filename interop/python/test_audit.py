@@ -6,7 +6,8 @@ import pytest
 
 from harness import Cluster, eventually, proves
 
-CONFIG = '[[user]]\nname = "root"\ngroups = ["admin"]\npassword = "r"\n[[queue]]\nname = "q"\n[[queue]]\nname = "AUDIT"\n[log]\naudit = "AUDIT"\n'
+CONFIG = '[[user]]\nname = "root"\ngroups = ["admin"]\npassword = "r"\n'
+CONFIG += '[[queue]]\nname = "q"\n[[queue]]\nname = "AUDIT"\n[log]\naudit = "AUDIT"\n'
 
 
 @pytest.fixture

@@ -212,7 +212,8 @@ def test_a_server_that_is_silent_or_of_another_kind_is_named(near, far):
 
 
 def test_logins_rights_and_passwords(make_broker, tmp_path):
-    users = '[[user]]\nname = "ops"\ngroups = ["admin"]\npassword = "ops-word"\n[[user]]\nname = "app"\npassword = "app-word"\ngroups = ["apps"]\n'
+    users = '[[user]]\nname = "ops"\ngroups = ["admin"]\npassword = "ops-word"\n'
+    users += '[[user]]\nname = "app"\npassword = "app-word"\ngroups = ["apps"]\n'
     rights = '[[authority]]\nwho = "user:app"\nqueue = "out"\nallow = ["send", "manage"]\n[[queue]]\nname = "out"\n'
     near, far = (make_broker(users + rights, name=name) for name in ("near", "far"))
     secret = tmp_path / "password"

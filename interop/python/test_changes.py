@@ -247,7 +247,8 @@ def test_a_cluster_recognises_a_password_and_keeps_its_alarm_across_a_failover(m
 def test_a_password_works_with_and_without_its_line_end(make_broker, monkeypatch):
     monkeypatch.setenv("SECRET", "word\n")
     far = make_broker(
-        '[[user]]\nname = "app"\ngroups = ["admin"]\npassword_env = "SECRET"\n[[user]]\nname = "A"\ngroups = ["admin"]\npassword = "word\\n"\nlink = true', name="far"
+        '[[user]]\nname = "app"\ngroups = ["admin"]\npassword_env = "SECRET"\n'
+        '[[user]]\nname = "A"\ngroups = ["admin"]\npassword = "word\\n"\nlink = true', name="far"
     )
     for password in ("word", "word\n"):
         far.connect(user="app", password=password).close()

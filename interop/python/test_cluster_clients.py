@@ -94,7 +94,8 @@ def test_a_single_broker_admits_a_reconnect_storm_over_websocket(broker, send):
 
 def hashed_user(name, rounds, digest):
     salt = base64.b64encode(name.encode().ljust(16)).decode()
-    return f'[[user]]\nname = "{name}"\ngroups = ["admin"]\npassword_hash = "pbkdf2-sha256:{rounds}:{salt}:{base64.b64encode(digest).decode()}"\n'
+    hashed = f"pbkdf2-sha256:{rounds}:{salt}:{base64.b64encode(digest).decode()}"
+    return f'[[user]]\nname = "{name}"\ngroups = ["admin"]\npassword_hash = "{hashed}"\n'
 
 
 def test_logins_that_wait_for_hashing_hold_up_no_other_user(make_broker, send):

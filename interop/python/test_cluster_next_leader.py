@@ -96,7 +96,8 @@ def test_a_console_login_outlasts_the_leader_until_something_ends_it(make_broker
     assert cookies["stays"].split("=")[1].encode() not in stored
 
     assert as_console(home, "DELETE", "session", cookies["leaves"])[0] == 200
-    second.configure(user("admin") + user("stays") + user("leaves") + '[[user]]\nname = "changed"\ngroups = ["admin"]\npassword = "another word"')
+    changed = '[[user]]\nname = "changed"\ngroups = ["admin"]\npassword = "another word"'
+    second.configure(user("admin") + user("stays") + user("leaves") + changed)
     second.api.must("POST", "config", "reload")
     second.configure(everybody)
     second.api.must("POST", "config", "reload")

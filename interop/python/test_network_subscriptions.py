@@ -205,7 +205,8 @@ def test_the_log_names_durable_subscriptions_from_before_the_setting(make_broker
 
 def test_a_broker_without_logins_ends_no_local_filter_at_one_with_logins(make_broker):
     topic = '[[topic]]\nname = "net"\nsubscriptions = "network"\n'
-    users = '[[user]]\nname = "root"\ngroups = ["admin"]\npassword = "r"\n[[user]]\nname = "site"\ngroups = ["admin"]\npassword = "s"\nlink = true\nbrokers = ["A"]\n'
+    users = '[[user]]\nname = "root"\ngroups = ["admin"]\npassword = "r"\n'
+    users += '[[user]]\nname = "site"\ngroups = ["admin"]\npassword = "s"\nlink = true\nbrokers = ["A"]\n'
     lax, strict = make_broker(topic, name="A"), make_broker(topic + users, name="B")
     strict.api.login = ("root", "r")
     (lax.folder / "password").write_text("s")

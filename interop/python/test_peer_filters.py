@@ -51,7 +51,8 @@ def test_an_accepted_connection_has_the_exclude_of_the_defined_link(pair, order)
 
 
 def test_a_refused_link_without_to_filters_the_connection_of_its_peer(make_broker, tmp_path):
-    users = '[[user]]\nname = "root"\ngroups = ["admin"]\npassword = "p"\nlink = true\nbrokers = ["*"]\n[[queue]]\nname = "INBOX"\n[[queue]]\nname = "SHARED"\n'
+    users = '[[user]]\nname = "root"\ngroups = ["admin"]\npassword = "p"\nlink = true\nbrokers = ["*"]\n'
+    users += '[[queue]]\nname = "INBOX"\n[[queue]]\nname = "SHARED"\n'
     a, b = make_broker(users, name="A"), make_broker(users, name="B")
     a.api.login = b.api.login = ("root", "p")
     (tmp_path / "password").write_text("p")

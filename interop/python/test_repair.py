@@ -134,7 +134,8 @@ def test_an_operator_needs_permissions_and_becomes_the_sender_of_its_edit(make_b
 
 
 def test_an_edit_reaches_a_reply_to_address_only_if_the_operator_may_send_there(make_broker):
-    broker = make_broker('[[user]]\nname = "root"\ngroups = ["admin"]\npassword = "p"\n[[user]]\nname = "pat"\npassword = "p"\ngroups = []\n')
+    root = '[[user]]\nname = "root"\ngroups = ["admin"]\npassword = "p"\n'
+    broker = make_broker(root + '[[user]]\nname = "pat"\npassword = "p"\ngroups = []\n')
     broker.api.login = ("root", "p")
     broker.queues("orders", "closed", "open")
     pat = Rest(broker.http_port)

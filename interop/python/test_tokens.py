@@ -319,3 +319,15 @@ def test_a_refused_renewal_ends_the_connection(site, issuer):
     by_password.connect()
     assert by_password.renew(good) == (DISCONNECT, 0x82)
     assert Renewing(site, "r", user="root", password="r").try_connect()[1].value == 0x86
+
+
+def test_a_token_user_may_state_its_plain_name_unless_a_local_user_has_it(site, issuer):
+    site.api.must("PUT", "authorities", "send", body={"who": "anyone", "queue": "orders", "allow": ["send"]})
+    for name, accepted in (("ann", [b"ann", b"oauth:ann"]), ("root", [b"oauth:root"])):
+        sender = site.connect(user="x", password=issuer.token(sub=name)).sender("orders")
+        for stated in accepted:
+            sender.send("x", user_id=stated)
+        with pytest.raises(Refused) as refused:
+            sender.send("x", user_id=b"root")
+        assert refused.value.reason == "NOT_AUTHORIZED"
+    proves("AU-17")

@@ -185,7 +185,8 @@ def test_a_new_leader_has_the_trigger_and_its_message(make_broker):
 
 
 def test_a_trigger_needs_send_permission_on_its_initiation_queue(make_broker):
-    broker = make_broker('[[user]]\nname = "root"\ngroups = ["admin"]\npassword = "r"\n[[user]]\nname = "app"\npassword = "p"\ngroups = []\n')
+    root = '[[user]]\nname = "root"\ngroups = ["admin"]\npassword = "r"\n'
+    broker = make_broker(root + '[[user]]\nname = "app"\npassword = "p"\ngroups = []\n')
     broker.api.login = ("root", "r")
     app = Rest(broker.http_port)
     app.login = ("app", "p")

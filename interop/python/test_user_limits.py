@@ -68,12 +68,12 @@ def test_a_device_answers_a_request_and_a_retained_one_of_its_own_gives_no_right
     assert bytes(replies.receive().body) == b"answer"
 
 
-def test_a_delivery_names_its_sender_and_a_listener_refuses_a_false_user_id(secure):
+def test_a_delivery_names_its_sender_and_a_false_user_id_is_refused(secure):
     broker = secure(shop=["send"])
-    login(broker, "shop").sender("q").send("x", user_id=b"admin", durable=True, annotations={"x-opt-postroad-sender": "admin"})
-    broker.config.write_text(broker.config.read_text().replace("[[listener]]", "[[listener]]\ncheck_user_id = true"))
+    login(broker, "shop").sender("q").send("x", durable=True, annotations={"x-opt-postroad-sender": "admin"})
+    login(broker, "admin").sender("q").send("x", durable=True, user_id=b"shop")
     broker.restart("stop")
-    assert login(broker, "admin").receiver("q").receive().annotations["x-opt-postroad-sender"] == "shop"
+    assert [it.annotations["x-opt-postroad-sender"] for it in login(broker, "admin").receiver("q").take(2)] == ["shop", "admin"]
     sender = login(broker, "shop").sender("q")
     sender.send("x", user_id=b"shop")
     sender.send("x")
@@ -85,6 +85,10 @@ def test_a_delivery_names_its_sender_and_a_listener_refuses_a_false_user_id(secu
         program = Program(broker, user="shop", password="shop")
         program.send("/queue/q", "x", **{header: "shop"})
         assert "authenticated user" in program.refusal("SEND", destination="/queue/q", **{header: "admin"})
+    broker.config.write_text(broker.config.read_text().replace("[[listener]]", "[[listener]]\ncheck_user_id = true"))
+    broker.restart("stop")
+    with pytest.raises(Refused, match="user-id"):
+        login(broker, "admin").sender("q").send("x", user_id=b"shop")
     proves("AU-17")
 
 
@@ -97,6 +101,7 @@ def test_a_new_password_ends_logins_and_a_new_user_is_warned_of_old_entries(secu
     with pytest.raises(Refused, match="new password"):
         thief.wait(lambda: False, "the end")
     broker.api.must("DELETE", "users", "shop")
+    broker.api.must("PUT", "authorities", "shop", body={"who": "user:shop", "queue": "q", "allow": ["send"]})
     assert "'shop'. Delete them" in broker.api.must("PUT", "users", "shop", body={})["warnings"][0]
 
 

@@ -27,7 +27,10 @@ impl Grants {
     pub fn of(policy: &Policy<'_, impl Catalog>, rights: &[Right]) -> Self {
         let Person { user, groups } = policy.person;
         let mut copy = Self { user: user.to_owned(), groups: groups.to_vec(), ..Self::default() };
-        for (_, name, entry) in policy.entries.of(policy.person) {
+        // An entry removes its copies when it is inserted, and sorts before them.
+        let by_name: BTreeMap<_, _> =
+            policy.entries.of(policy.person).map(|(_, name, entry)| (name, entry)).collect();
+        for (name, entry) in by_name {
             if entry.allow.iter().chain(&entry.deny).any(|right| rights.contains(right)) {
                 copy.entries.insert(name, entry.clone());
             }

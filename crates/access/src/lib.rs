@@ -24,6 +24,14 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The group whose members may do everything.
 pub const ADMIN: &str = "admin";
 
+/// Ends the `topic` of an entry's copy that denies by topic string, and separates that string in the copy's name. No name contains it.
+const BRANCH: char = '\u{1f}';
+
+/// The topic string that the text of a place stands for. `string_of` gives that of a topic object.
+pub fn string_at<'a>(name: &'a str, string_of: impl FnOnce(&'a str) -> Option<&'a str>) -> &'a str {
+    name.strip_suffix(BRANCH).or_else(|| string_of(name)).unwrap_or(name)
+}
+
 /// A user with the groups that the user belongs to.
 #[derive(Clone, Copy, Debug)]
 pub struct Person<'a> {
@@ -99,9 +107,11 @@ impl On {
 impl std::fmt::Display for On {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            Self::Topic(name) => write!(f, "topic '{name}'"),
+            Self::Topic(name) => write!(f, "topic '{}'", name.trim_end_matches(BRANCH)),
             Self::Exact(topic) => write!(f, "exactly the topic '{topic}'"),
-            Self::Own(name) => write!(f, "the user's personal subtree of topic '{name}'"),
+            Self::Own(name) => {
+                write!(f, "the user's personal subtree of topic '{}'", name.trim_end_matches(BRANCH))
+            }
             Self::Queue(name) => write!(f, "queue '{name}'"),
             Self::Broker => f.write_str("the broker"),
         }
@@ -116,6 +126,8 @@ pub struct Entries {
     places: BTreeMap<String, On>,
     /// The names of the entries that deny something.
     denials: BTreeSet<String>,
+    /// The topic strings of [`Entries::set_branches`], each with the number of its entries.
+    branches: BTreeMap<String, usize>,
 }
 
 /// Entries are written as a map from their names to their settings.
@@ -128,6 +140,7 @@ impl Serialize for Entries {
 impl<'de> Deserialize<'de> for Entries {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let mut entries = Self::default();
+        // An entry sorts before its copies, so it does not remove them.
         for (name, settings) in BTreeMap::<String, AuthoritySettings>::deserialize(deserializer)? {
             entries.insert(&name, settings);
         }
@@ -144,21 +157,67 @@ pub struct Verdict {
     pub entry: Option<(String, On)>,
 }
 
+impl Verdict {
+    /// The denial by an entry, or by one of its copies.
+    fn denied(name: &str, on: On) -> Self {
+        let name = name.split_once(BRANCH).map_or(name, |(entry, _)| entry);
+        Self { allowed: false, entry: Some((name.to_owned(), on)) }
+    }
+}
+
 impl Entries {
     /// Adds an entry, or replaces the one of that name.
     pub fn insert(&mut self, name: &str, settings: AuthoritySettings) {
         self.remove(name);
         self.denials.extend((!settings.deny.is_empty()).then(|| name.to_owned()));
+        if let Some(string) = settings.topic.strip_suffix(BRANCH) {
+            *self.branches.entry(string.to_owned()).or_default() += 1;
+        }
         self.places.insert(name.to_owned(), On::of(&settings));
         self.by_place.entry(On::of(&settings)).or_default().insert(name.to_owned(), settings);
     }
 
+    /// Lets an entry also deny these topic strings with their subtopics, whether or not anything defines them (AU-7).
+    pub fn set_branches(&mut self, name: &str, strings: Vec<String>) {
+        self.remove_branches(name);
+        let Some(entry) = self.places.get(name).and_then(|on| self.by_place.get(on)?.get(name)).cloned()
+        else {
+            return;
+        };
+        for string in strings {
+            let copy =
+                AuthoritySettings { topic: format!("{string}{BRANCH}"), allow: Vec::new(), ..entry.clone() };
+            self.insert(&format!("{name}{BRANCH}{string}"), copy);
+        }
+    }
+
+    fn remove_branches(&mut self, name: &str) {
+        let prefix = format!("{name}{BRANCH}");
+        let copies = self.places.range(prefix.clone()..).map(|(copy, _)| copy);
+        for copy in copies.take_while(|copy| copy.starts_with(&prefix)).cloned().collect::<Vec<_>>() {
+            self.remove(&copy);
+        }
+    }
+
+    /// The entries that deny something for a topic object or a channel.
+    #[must_use]
+    pub fn denying(&self, name: &str) -> Vec<String> {
+        let places = [On::Topic(name.to_owned()), On::Own(name.to_owned())];
+        let entries = places.iter().filter_map(|on| self.by_place.get(on)).flatten();
+        entries.filter(|(_, entry)| !entry.deny.is_empty()).map(|(name, _)| name.clone()).collect()
+    }
+
     /// Removes an entry.
     pub fn remove(&mut self, name: &str) {
+        self.remove_branches(name);
         self.denials.remove(name);
         let Some(on) = self.places.remove(name) else { return };
         let Some(entries) = self.by_place.get_mut(&on) else { return };
-        entries.remove(name);
+        if let Some(string) = entries.remove(name).as_ref().and_then(|it| it.topic.strip_suffix(BRANCH))
+            && let Some(count @ 2..) = self.branches.remove(string)
+        {
+            self.branches.insert(string.to_owned(), count - 1);
+        }
         if entries.is_empty() {
             self.by_place.remove(&on);
         }
@@ -223,7 +282,7 @@ impl Entries {
             let mut allows = None;
             for (name, entry) in here {
                 if entry.deny.contains(&right) && person.is_denied_as(&entry.who) {
-                    return Verdict { allowed: false, entry: Some((name.clone(), on)) };
+                    return Verdict::denied(name, on);
                 }
                 if entry.allow.contains(&right) && person.is(&entry.who) {
                     allows.get_or_insert(name);

@@ -1,7 +1,7 @@
 //! The access decision: may this person perform this action on this resource?
 
 use crate::grants::Copied;
-use crate::{Entries, Grants, On, Person, Verdict, way_of_queue};
+use crate::{BRANCH, Entries, Grants, On, Person, Verdict, string_at, way_of_queue};
 use postroad_model::definition::{BASE_TOPIC, Right};
 use postroad_model::name::MAX_NAME_BYTES;
 use postroad_topics::{DOTTED, below, has_wildcards, upwards};
@@ -124,7 +124,7 @@ impl<C: Catalog> Policy<'_, C> {
     #[must_use]
     pub fn any_denial(&self, right: Right) -> Option<Verdict> {
         let (on, name, _) = self.entries.of(self.person).find(|(.., entry)| entry.deny.contains(&right))?;
-        Some(Verdict { allowed: false, entry: Some((name.to_owned(), on.clone())) })
+        Some(Verdict::denied(name, on.clone()))
     }
 
     fn for_topic(&self, right: Right, topic: &str) -> Verdict {
@@ -198,7 +198,7 @@ impl<C: Catalog> Policy<'_, C> {
         };
         for (on, ..) in self.entries.of(self.person) {
             let (On::Topic(name) | On::Exact(name) | On::Own(name)) = on else { continue };
-            let topic = match (on, self.catalog.string_of(name).unwrap_or(name)) {
+            let topic = match (on, string_at(name, |name| self.catalog.string_of(name))) {
                 (On::Exact(_), _) => name.clone(),
                 (On::Own(_), "") => self.person.user.to_owned(),
                 (On::Own(_), string) => format!("{string}/{}", self.person.user),
@@ -248,23 +248,21 @@ fn strictest(verdicts: impl IntoIterator<Item = Verdict>) -> Verdict {
 pub fn way_of_topic(entries: &Entries, catalog: &impl Catalog, user: &str, topic: &str) -> Vec<On> {
     // Each place with the bytes of the topic that it leaves open.
     let mut way = Vec::new();
-    let mut pass = |name: &str, rest: &str, open: usize| {
+    let mut pass = |names: [Option<&str>; 3], rest: &str, open: usize| {
+        let names = names.into_iter().flatten();
         if !user.is_empty() && rest.split('/').next() == Some(user) {
-            way.push((open, On::Own(name.to_owned())));
+            way.extend(names.clone().map(|name| (open, On::Own(name.to_owned()))));
         }
-        way.push((open, On::Topic(name.to_owned())));
+        way.extend(names.map(|name| (open, On::Topic(name.to_owned()))));
     };
     for string in upwards(topic) {
         let (rest, open) = (topic.get(string.len() + 1..).unwrap_or_default(), topic.len() - string.len());
-        if let Some(object) = catalog.object_at(string) {
-            pass(object, rest, open);
-        }
+        let branch = entries.branches.contains_key(string).then(|| format!("{string}{BRANCH}"));
         // An entry names a channel only if no topic object has that name.
-        if catalog.is_channel(string) && catalog.string_of(string).is_none() {
-            pass(string, rest, open);
-        }
+        let is_channel = catalog.is_channel(string) && catalog.string_of(string).is_none();
+        pass([branch.as_deref(), catalog.object_at(string), is_channel.then_some(string)], rest, open);
     }
-    pass(BASE_TOPIC, topic, usize::MAX);
+    pass([Some(BASE_TOPIC), None, None], topic, usize::MAX);
     let ends = topic.match_indices('.').map(|(end, _)| end).chain([topic.len()]);
     let dotted = ends
         .take_while(|end| *end < MAX_NAME_BYTES)

@@ -9,7 +9,7 @@ use postroad_engine_api::{
     Command, ConnId, LinkNo, ProducerKey, ProducerTarget, Publication, SessionRequest,
 };
 use postroad_model::message::Incoming;
-use postroad_model::refusal::Refusal;
+use postroad_model::refusal::{Code, Refusal};
 use postroad_mqtt::{Ack, AckKind, DecodeError, Packet, Properties, Publish, QoS, Version, reason};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -257,9 +257,11 @@ impl Adapter {
         let reason = match (self.version, refusal) {
             (_, None) => reason::SUCCESS,
             (Version::V5, Some(refusal)) => reason_for_message(refusal.code),
-            // 3.1.1 can't say no. The client keeps a message for which there will be room, and sends it again when it has
-            // connected again. Any other it would send for ever: the engine has made a dead letter of it, unless the right is missing.
-            (Version::V3, Some(refusal)) if refusal.code.is_for_room() => {
+            // 3.1.1 can't say no, so the connection ends, and the client keeps a message that lacks room or permission (section 3.3.5).
+            // Any other it would send for ever: the engine has made a dead letter of it.
+            (Version::V3, Some(refusal))
+                if refusal.code.is_for_room() || refusal.code == Code::NotAuthorized =>
+            {
                 return self.hung_up(refusal, commands);
             }
             (Version::V3, Some(_)) => reason::SUCCESS,

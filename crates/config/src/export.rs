@@ -22,27 +22,67 @@ pub(crate) const SECRETS: [(&str, &str); 4] = [
     ("client_secret", "client_secret_env"),
 ];
 
+/// Keys that hold URLs of servers.
+const URLS: [&str; 5] = ["address", "endpoint", "issuer", "join", "url"];
+
 /// The tables of a file that are no definitions, with an environment variable in place of each secret.
 pub(crate) fn process_tables(mut root: Members) -> Members {
     root.retain(|key, _| key != "defaults" && !Noun::ALL.into_iter().any(|noun| key_of(noun) == Some(key)));
     for (title, tables) in &mut root {
-        let tables = match tables {
-            Value::Array(tables) => tables.as_mut_slice(),
-            table => std::slice::from_mut(table),
-        };
-        tables.iter_mut().filter_map(Value::as_object_mut).for_each(|table| hide_secrets(title, table));
+        items(tables)
+            .iter_mut()
+            .filter_map(Value::as_object_mut)
+            .for_each(|table| hide_secrets(title, table));
     }
     root
 }
 
 fn hide_secrets(title: &str, table: &mut Members) {
-    let name = table.get("name").and_then(Value::as_str).map(|name| format!("_{}", variable_part(name)));
-    let variable = format!("{SECRET_PREFIX}{}{}", title.to_ascii_uppercase(), name.unwrap_or_default());
+    let variable = variable_of(title, table);
     for (secret, instead) in SECRETS {
         if table.remove(secret).is_some() {
             table.insert(instead.to_owned(), variable.as_str().into());
         }
     }
+}
+
+/// Replaces the query of each server URL in a table with a reference to a variable, and the whole of one with credentials.
+fn hide_urls(title: &str, table: &mut Members) {
+    let variable = variable_of(title, table);
+    for (key, value) in table.iter_mut().filter(|(key, _)| URLS.contains(&key.as_str())) {
+        for (number, url) in (1..).zip(items(value)) {
+            // No name's part has two underscores before these words, so no two URLs share a variable.
+            let reference = |part: &str| format!("${{{variable}__{part}_{number}}}");
+            let Some(text) = url.as_str() else { continue };
+            if text.contains('@') {
+                *url = reference(&format!("URL_{}", key.to_ascii_uppercase())).into();
+            } else if let Some((server, _)) = text.split_once('?').filter(|(_, query)| has_literal(query)) {
+                *url = format!("{server}?{}", reference("QUERY")).into();
+            }
+        }
+    }
+}
+
+/// The items of a list, or a single value.
+fn items(value: &mut Value) -> &mut [Value] {
+    match value {
+        Value::Array(items) => items,
+        single => std::slice::from_mut(single),
+    }
+}
+
+/// Whether a query has a value that is more than a reference to a variable.
+fn has_literal(query: &str) -> bool {
+    query.split('&').any(|pair| {
+        let value = pair.split_once('=').map_or(pair, |(_, value)| value);
+        let name = value.strip_prefix(variables::OPEN).and_then(|rest| rest.strip_suffix('}'));
+        name.is_none_or(|name| name.contains([':', '}']))
+    })
+}
+
+fn variable_of(title: &str, table: &Members) -> String {
+    let name = table.get("name").and_then(Value::as_str).map(|name| format!("_{}", variable_part(name)));
+    format!("{SECRET_PREFIX}{}{}", title.to_ascii_uppercase(), name.unwrap_or_default())
 }
 
 /// A name as part of an environment variable. No two names give the same text, or two users would share a password: `app-1` is
@@ -179,6 +219,9 @@ pub fn export(started: &Config, reloaded: &Config, defaults: &Defaults, definiti
             tables.entry("security").or_insert_with(|| json!({}))["mode"] = json!(started.security.mode);
         }
     }
+    for (title, tables) in &mut tables {
+        items(tables).iter_mut().filter_map(Value::as_object_mut).for_each(|table| hide_urls(title, table));
+    }
     let mut document = DocumentMut::new();
     let broker = tables.remove_entry("broker");
     for (title, value) in broker.into_iter().chain(tables) {
@@ -217,6 +260,7 @@ pub fn export(started: &Config, reloaded: &Config, defaults: &Defaults, definiti
             }
         }
         if let Some(key) = key_of(*noun) {
+            hide_urls(key, &mut settings);
             push(&mut document, key, table_of(&settings));
         } else if let Some(channel) = document
             .get_mut("channel")

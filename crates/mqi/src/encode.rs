@@ -146,6 +146,8 @@ fn fields(md: &mq::MQMD, broker: &str, properties: &mut Properties) -> message::
         let at = properties.iter().position(|(known, value)| known == name && value.as_str().is_some())?;
         properties.remove(at).1.as_str().map(str::to_owned)
     };
+    // The descriptor carries the user. The property of a message that is passed on names its first sender, and would be refused.
+    take("JMSXUserID");
     let (queue, manager) = (field::text(&md.ReplyToQ), field::text(&md.ReplyToQMgr));
     let reply_to = (!queue.is_empty()).then(|| match queue.starts_with("$tmp.") && manager.is_empty() {
         true => at_broker(&queue, broker),

@@ -432,6 +432,22 @@ pub(super) fn tls(mut table: Table<'_>, tls: &mut TlsSettings) {
     table.finish();
 }
 
+/// Reads the groups of a user. Only an anonymous user and `admin` have a default (AU-1).
+fn groups(table: &mut Table<'_>, user: Option<&str>, is_anonymous: bool) -> Vec<String> {
+    const ADMIN: &str = "admin";
+    let written = table.texts("groups");
+    match user.filter(|_| !is_anonymous && !table.has("groups")) {
+        Some(ADMIN) => return vec![ADMIN.to_owned()],
+        Some(user) => {
+            let message = format!("the user {} is missing 'groups'", crate::value::quote(user));
+            let advice = "add the line groups = [] to give it only what ACL entries allow, or groups = [\"admin\"] for an administrator";
+            table.sink.error(Code::MissingKey, table.at, message, advice);
+        }
+        None => {}
+    }
+    written.into_iter().flatten().map(|group| group.value).collect()
+}
+
 /// Reads `[[user]]`.
 pub(super) fn user(mut table: Table<'_>, listeners: &[Defined<crate::Listener>]) -> Option<Defined<User>> {
     let written = table.text("name");
@@ -457,7 +473,9 @@ pub(super) fn user(mut table: Table<'_>, listeners: &[Defined<crate::Listener>])
         let message = "[[user]] sets 'brokers', but the user is not allowed to connect as a broker";
         table.sink.error(Code::Conflict, table.place("brokers"), message, "add link = true");
     }
-    let groups = table.texts("groups").map(|groups| groups.into_iter().map(|group| group.value).collect());
+    let mut anonymous = listeners.iter().filter_map(|it| it.value.options.anonymous_user.as_ref());
+    let is_anonymous = written.as_ref().is_some_and(|name| anonymous.any(|it| *it == name.value));
+    let groups = groups(&mut table, written.as_ref().map(|name| name.value.as_str()), is_anonymous);
     table.unsupported(&["roles"]);
     match &written {
         Some(login) => check_name(table.sink, login.span, name::check_object_name(&login.value)),
@@ -483,8 +501,6 @@ pub(super) fn user(mut table: Table<'_>, listeners: &[Defined<crate::Listener>])
         .or_else(|| variable.map(|text| Password::Environment(text.value)))
         .or_else(|| file.map(|text| Password::File(PathBuf::from(text.value))))
         .or_else(|| hash.map(|text| Password::Hash(text.value)));
-    let mut anonymous = listeners.iter().filter_map(|it| it.value.options.anonymous_user.as_ref());
-    let is_anonymous = written.as_ref().is_some_and(|name| anonymous.any(|it| *it == name.value));
     let needs_password = !certificate && !is_anonymous;
     if needs_password
         && !["password", "password_env", "password_file", "password_hash"].iter().any(|key| table.has(key))
@@ -501,7 +517,7 @@ pub(super) fn user(mut table: Table<'_>, listeners: &[Defined<crate::Listener>])
         certificate,
         link,
         brokers: brokers.into_iter().map(|broker| broker.value).collect(),
-        groups: groups.unwrap_or_else(|| if is_anonymous { Vec::new() } else { vec!["admin".to_owned()] }),
+        groups,
     };
     Some(Defined { value, places })
 }

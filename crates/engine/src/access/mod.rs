@@ -5,15 +5,19 @@
 
 mod addresses;
 pub(crate) mod audit;
+mod branches;
 mod catalog;
 pub(crate) mod commands;
 pub(crate) mod company;
+mod dead_letters;
+mod former_grants;
 pub(crate) mod limits;
 mod remote;
 mod replies;
 pub(crate) mod requests;
 mod sharing;
 pub(crate) mod stopped;
+mod user_id;
 pub(crate) mod users;
 
 use crate::admin::{Response, RightOn, RightView};
@@ -27,7 +31,9 @@ use crate::topic::settings;
 use crate::topic::settings::before_wildcards;
 use crate::topic::virtual_topic;
 use crate::{definition, federation, session};
-use postroad_access::{Entries, On, Person, Policy, Resource, Verdict, way_of_queue, way_of_topic};
+use postroad_access::{
+    Entries, On, Person, Policy, Resource, Verdict, string_at, way_of_queue, way_of_topic,
+};
 use postroad_model::address::unescape;
 use postroad_model::address::{Address, Kind};
 use postroad_model::definition::{BRIDGE_CLIENT, PolicyTarget, Right, UserSettings};
@@ -160,6 +166,13 @@ fn denial(user: &str, right: Right, subject: &Subject, what: String) -> Refusal 
     };
     let text = format!("the {} lacks the permission '{word}' for {what}: {advice}", Mention::User(user));
     Refusal::new(Code::NotAuthorized, what, text)
+}
+
+fn of_another_user(subscription: &str) -> Refusal {
+    let text = format!(
+        "the subscription '{subscription}' belongs to another user: use a different client id, or have an operator delete the subscription"
+    );
+    Refusal::new(Code::NotAuthorized, subscription, text)
 }
 
 /// The definitions as one user sees them: names that the user has no right for are not suggested.
@@ -308,6 +321,13 @@ impl State {
         })
     }
 
+    /// Whether an entry denies a principal this permission for any name.
+    pub(crate) fn has_denial(&self, principal: &str, right: Right) -> bool {
+        self.policy(principal).is_some_and(|it| {
+            it.any_denial(right).is_some() || it.home.is_some_and(|home| home.denies(right))
+        })
+    }
+
     /// The decision for every client and operator.
     pub(crate) fn verdict(&self, principal: &str, right: Right, subject: &Subject) -> Verdict {
         let Some(policy) = self.policy(principal) else { return Verdict { allowed: true, entry: None } };
@@ -404,7 +424,9 @@ impl State {
             return federation::check_subscriber(self, register, user);
         }
         let Some(topics) = &object.settings.topics else {
-            return self.check_right(user, Right::Receive, &Subject::Topic(self.address_of(object.store)));
+            self.check_right(user, Right::Receive, &Subject::Topic(self.address_of(object.store)))?;
+            let is_own = self.facts.subscribers.get(&key).is_none_or(|owner| owner == user_name(user));
+            return if is_own { Ok(()) } else { Err(of_another_user(&object.name)) };
         };
         let is_shared = object.settings.object_type != ObjectType::Exclusive;
         // Another token of its user resumes it, unless consumers of the earlier one still share it.
@@ -414,11 +436,7 @@ impl State {
         if is_shared {
             return self.check_sharing(key, user);
         }
-        let text = format!(
-            "the subscription '{}' belongs to another user: use a different client id, or have an operator delete the subscription",
-            object.name
-        );
-        Err(Refusal::new(Code::NotAuthorized, &object.name, text))
+        Err(of_another_user(&object.name))
     }
 
     /// Finds out what the user of a subscription may have, if entries have changed since that was done: publications need no
@@ -492,7 +510,7 @@ impl State {
                 return root.is_empty() || below(topic, root).is_some();
             }
             let (On::Topic(name) | On::Own(name)) = on else { return false };
-            let string = settings::string_of_object(self, name).unwrap_or(name);
+            let string = string_at(name, |name| settings::string_of_object(self, name));
             // `A.>` has the topic `A`, and not `A/B`.
             let stem = string.strip_suffix(".>").unwrap_or(string);
             (string != root || matches!(on, On::Own(_))) && (root.is_empty() || below(stem, root).is_some())
@@ -661,7 +679,9 @@ impl State {
         } else if self.was_deleted(user) {
             reason.push_str(". The user is unknown or has not logged in yet, so no group permissions apply");
         }
-        let looked_at = self.way_of_subject(user, subject).iter().map(ToString::to_string).collect();
+        let mut looked_at: Vec<String> =
+            self.way_of_subject(user, subject).iter().map(ToString::to_string).collect();
+        looked_at.dedup();
         RightView {
             user: user_name(user).to_owned(),
             groups: groups.unwrap_or_default(),
@@ -748,14 +768,18 @@ impl Broker {
         for (conn, refusal) in refused {
             self.hang_up(conn, refusal);
         }
-        let mut lost = Vec::new();
+        let (mut lost, mut consumers) = (Vec::new(), Vec::new());
         for conn in self.clients.conns.values() {
             for key in conn.consumers.iter() {
                 let asked = self.clients.consumers.get(*key).and_then(|consumer| consumer.asked.as_ref());
                 let checked =
                     asked.map(|(right, on)| self.storage.state.check_right(&conn.client.user, *right, on));
                 lost.extend(checked.and_then(Result::err).map(|refusal| (*key, refusal)));
+                consumers.push(*key);
             }
+        }
+        for consumer in consumers {
+            self.review_screening(consumer);
         }
         for (consumer, refusal) in lost {
             self.throw_out(consumer, refusal);

@@ -66,17 +66,28 @@ impl Operator<'_> {
             R::PutChannel { name, settings } => self.put_channel(name, settings),
             R::PutQueue { name, settings, .. } => self.put_queue(name, settings),
             R::ShowStore { kind, name } => self.inspect(&store(*kind, name)),
-            R::PurgeStore { kind, name, selection } => self.manage_selected(&store(*kind, name), selection),
-            R::DeleteStore { kind, name, .. } | R::CancelScheduled { kind, name, .. } => {
-                self.need(Manage, &store(*kind, name))
+            R::PurgeStore { kind, name, selection } => {
+                self.manage_selected(&store(*kind, name), selection)?;
+                self.change_letters(&store(*kind, name), selection, selection.reads_properties())
             }
+            R::DeleteStore { kind, name, .. } => {
+                self.need(Manage, &store(*kind, name))?;
+                self.change_letters(&store(*kind, name), &Selection::default(), false)
+            }
+            R::CancelScheduled { kind, name, .. } => self.need(Manage, &store(*kind, name)),
             R::BrowseStore { kind, name, .. }
             | R::SearchStore { kind, name, .. }
             | R::ListScheduled { kind, name, .. } => self.need(Browse, &store(*kind, name)),
             R::Resend { queue, selection, to } => self.resend(queue, selection, to),
             // The destination is checked when it is known.
-            R::Repair { kind, name, .. } => {
-                self.need(Manage, &store(*kind, name)).and_then(|()| self.need(Browse, &store(*kind, name)))
+            R::Repair { kind, name, event, .. } => {
+                self.need(Manage, &store(*kind, name))?;
+                self.browse_message(&store(*kind, name), *event)?;
+                self.change_letters(
+                    &store(*kind, name),
+                    &Selection { from: Some(*event), to: Some(*event), filter: None },
+                    false,
+                )
             }
             R::CreateObject { channel, name, settings } => self.put_object(channel, name, settings),
             R::ChangeObject { channel, name, change: ObjectChange::Settings(settings), .. } => {
@@ -415,7 +426,7 @@ impl Operator<'_> {
                 self.send_to(&self.state.operators_address(Address::parse(address, None)?))
             }
             C::Custody { kind, name, .. } => self.inspect(&store(*kind, name)),
-            C::Body { kind, name, .. } => self.need(Browse, &store(*kind, name)),
+            C::Body { kind, name, event, .. } => self.browse_message(&store(*kind, name), *event),
             C::Deleted(DeletedRequest::Undelete { number, name }) => {
                 self.deleted(*number, true, name.as_deref())
             }
@@ -438,7 +449,7 @@ impl Operator<'_> {
         match request {
             M::Destinations { .. } | M::Destination { .. } | M::Consumers { .. } => FILTERED,
             M::Totals => self.need(View, &Subject::Broker),
-            M::Message { queue, .. } => self.need(Browse, &Subject::Queue(queue.clone())),
+            M::Message { queue, event } => self.browse_message(&Subject::Queue(queue.clone()), *event),
             M::Provide { kind: StoreKind::Queue, name } => self.define_queue(name),
             M::Provide { kind, name } => self.need(Manage, &store(*kind, name)),
             // `manage::jobs` checks the destination of each message.
@@ -565,6 +576,7 @@ impl Operator<'_> {
             return Ok(());
         };
         self.need_either(Receive, Browse, &subject)?;
+        self.divert_letters(&subject)?;
         if let Subject::Queue(name) = &renamed {
             self.need_literal(Manage, name)?;
             self.need_literal(Send, name)?;
@@ -602,7 +614,7 @@ impl Operator<'_> {
             [Receive, Browse].iter().any(|right| self.state.verdict(self.principal, *right, &target).allowed)
         };
         if self.outlet_targets(outlet, kind).any(may_read) {
-            self.need_either(Receive, Browse, source)
+            self.need_either(Receive, Browse, source).and_then(|()| self.divert_letters(source))
         } else {
             Ok(())
         }
@@ -643,6 +655,7 @@ impl Operator<'_> {
             new.copy_to.as_ref().filter(|_| new.copy_to != old.copy_to && new.copy_to != default.copy_to)
         {
             self.need_either(Receive, Browse, &source)?;
+            self.divert_letters(&source)?;
             self.need_for_all(Send, to, Intent::Put)?;
         }
         self.outlet(&source, [new, old, default], None, |it| it.dead_event_store.as_deref())?;

@@ -3,18 +3,35 @@
 
 use super::{Subject, stem_of};
 use crate::broker::Broker;
+use crate::channel::named_object::Object;
 use crate::command::{ConnId, ConsumerKey};
 use crate::state::State;
 use crate::{federation, session};
 use postroad_model::address::{Address, Kind};
-use postroad_model::definition::Right;
+use postroad_model::definition::{BRIDGE_CLIENT, Right};
 use postroad_model::id::ObjectKey;
 use postroad_model::login::user_name;
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::settings::ObjectType;
-use postroad_record::Record;
+use postroad_record::{Fact, Owner, Record};
+
+impl Object {
+    /// Whether it is a client's own durable subscription to a channel, whose user is kept as a fact (AU-33).
+    pub(crate) fn takes_subscriber(&self) -> bool {
+        matches!(&self.owner, Owner::Client(id) if !id.starts_with(BRIDGE_CLIENT))
+            && self.settings.topics.is_none()
+            && self.settings.persistent
+            && self.settings.object_type == ObjectType::Exclusive
+    }
+}
 
 impl State {
+    /// The principal of a subscription to topics, or the user of one to a channel.
+    pub(super) fn subscriber_of<'a>(&'a self, object: &'a Object) -> Option<&'a str> {
+        let of_topics = object.settings.topics.as_ref().map(|topics| &topics.user);
+        of_topics.or_else(|| self.facts.subscribers.get(&object.key)).map(String::as_str)
+    }
+
     /// Whether a user may receive every topic of a filter. Entries for other users don't matter.
     pub(crate) fn may_have_all(&self, user: &str, filter: &str) -> bool {
         user.is_empty() || self.verdict(user, Right::Receive, &Subject::Topics(filter.to_owned())).allowed
@@ -73,9 +90,15 @@ impl State {
 }
 
 impl Broker {
-    /// A resumed subscription gets the permissions of the credentials that resume it.
+    /// A subscription gets the permissions of the credentials that resume it. One to a channel belongs to the first user who opens it.
     pub(crate) fn rebind(&mut self, key: ObjectKey, conn: ConnId) {
-        let principal = self.user_of(conn);
+        let (state, principal) = (&self.storage.state, self.user_of(conn));
+        let is_unowned =
+            state.objects[&key].takes_subscriber() && !state.facts.subscribers.contains_key(&key);
+        if is_unowned && state.knows_users() {
+            let user = Some(user_name(principal).to_owned());
+            return self.storage.record_fact(Fact::Subscriber { object: key, user });
+        }
         let topics = self.storage.state.objects[&key].settings.topics.as_ref();
         if topics.is_some_and(|it| it.user != principal && user_name(&it.user) == user_name(principal)) {
             self.set_principal(key, self.user_of(conn).to_owned());
@@ -85,7 +108,9 @@ impl Broker {
     pub(super) fn set_principal(&mut self, key: ObjectKey, principal: String) {
         let object = &self.storage.state.objects[&key];
         let mut settings = (*object.settings).clone();
-        let Some(topics) = settings.topics.as_mut() else { return };
+        let Some(topics) = settings.topics.as_mut() else {
+            return self.storage.record_fact(Fact::Subscriber { object: key, user: Some(principal) });
+        };
         topics.user = principal;
         let (reader, durable) = (object.reader, settings.persistent);
         self.storage.record(Record::ObjectAltered { object: key, settings }, durable);

@@ -1,12 +1,11 @@
-//! Users that come and go. Entries name a user by its name, so a new user of that name has them. It gets no session of the former one,
-//! unless it returns to the configuration file with the same credentials (USR-6).
+//! Users that come and go. A new user gets no session or subscription of a former one with its name, unless it returns to the
+//! configuration file with the same credentials (USR-6).
 
 use crate::admin::RemovedUser;
 use crate::broker::Broker;
 use crate::federation;
 use crate::session::manager::SessionManager;
 use crate::state::State;
-use postroad_access::Person;
 use postroad_model::definition::Noun;
 use postroad_model::login::{PRINCIPAL_SEPARATOR, user_name};
 use postroad_network::register::Register;
@@ -28,6 +27,9 @@ impl Broker {
     /// Marks the sessions and subscriptions of a deleted user, so that no new user owns them. The entries for the name still apply.
     pub(crate) fn disown(&mut self, user: &str) {
         let state = &self.storage.state;
+        if !state.knows_users() {
+            return self.storage.mark_former_grants(user, &format!("{user}{DELETED}"));
+        }
         // The configuration file may have a user of this name.
         if !state.was_deleted(user) {
             return;
@@ -52,7 +54,7 @@ impl Broker {
         notes.extend(lost.into_iter().map(|register| (register.id(), Some(generation(register)))));
         notes.retain(|id, generation| state.facts.disowned.get(id) != generation.as_ref());
         let own = state.objects.values().filter(|object| {
-            object.settings.topics.as_ref().is_some_and(|it| user_name(&it.user) == user)
+            state.subscriber_of(object).is_some_and(|it| user_name(it) == user)
                 && federation::network_subscription_of(state, object).is_none()
         });
         let own: Vec<_> = own.map(|object| object.key).collect();
@@ -65,6 +67,7 @@ impl Broker {
         for key in own {
             self.set_principal(key, former.clone());
         }
+        self.storage.mark_former_grants(user, &former);
         if let Some(verifier) = verifier {
             let disowned = notes.iter().filter_map(|(id, it)| Some((id.clone(), (*it)?))).collect();
             self.set_identity(&former, Some(UserIdentity { verifier, disowned }));
@@ -89,6 +92,7 @@ impl Broker {
         if users.len() > known.len() {
             self.storage.record_fact(Fact::FileUsers(users.into_iter().cloned().collect()));
         }
+        self.settle_former_grants(&verifiers, returned);
         for (user, verifier) in verifiers {
             self.set_identity(&user, Some(UserIdentity { verifier, disowned: BTreeMap::new() }));
             self.storage.work.end_long_step();
@@ -113,10 +117,7 @@ impl Broker {
         else {
             return;
         };
-        let own = state
-            .objects
-            .values()
-            .filter(|it| it.settings.topics.as_ref().is_some_and(|it| it.user == former));
+        let own = state.objects.values().filter(|it| state.subscriber_of(it) == Some(former));
         for key in own.map(|object| object.key).collect::<Vec<_>>() {
             self.set_principal(key, user.to_owned());
         }
@@ -154,12 +155,15 @@ const fn generation(register: &Register) -> SubscriptionGeneration {
 }
 
 impl State {
-    /// The removed users of the file that still own a session or a subscription.
+    /// The removed users of the file that still own a session, a subscription or an ACL entry.
     pub(crate) fn removed_users(&self) -> Vec<RemovedUser> {
-        let subscribers =
-            self.objects.values().filter_map(|it| Some(it.settings.topics.as_ref()?.user.as_str()));
-        let owners: BTreeSet<&str> =
-            subscribers.chain(self.sessions.users()).filter(|it| removed_user(it).is_some()).collect();
+        let subscribers = self.objects.values().filter_map(|it| self.subscriber_of(it));
+        let grantees = self.facts.former_grants.values().map(String::as_str);
+        let owners: BTreeSet<&str> = subscribers
+            .chain(self.sessions.users())
+            .chain(grantees)
+            .filter(|it| removed_user(it).is_some())
+            .collect();
         let removed = self.facts.identities.iter().filter_map(|(principal, identity)| {
             let name = removed_user(principal)?.to_owned();
             let is_owner = owners.contains(principal.as_str())
@@ -215,11 +219,10 @@ impl State {
         }
     }
 
-    /// The entries for just this user, as a list for people; `None` if there are none.
+    /// The entries that allow something to just this user, as a list for people; `None` if there are none.
     fn entries_naming(&self, user: &str) -> Option<String> {
-        let entries = self.access.entries.of(Person { user, groups: &[] });
-        let own = entries.filter(|(.., entry)| entry.who != "anyone").take(NAMED);
-        let names: Vec<String> = own.map(|(_, name, _)| format!("'{name}'")).collect();
+        let names: Vec<String> =
+            self.grants_to(user).iter().take(NAMED).map(|name| format!("'{name}'")).collect();
         (!names.is_empty()).then(|| names.join(", "))
     }
 }

@@ -277,6 +277,7 @@ impl Storage {
         self.work.end_timer(Task::Lapse(key));
         self.work.end_timer(Task::Limit(key));
         let Some(object) = self.state.objects.remove(&key) else { return };
+        self.state.facts.subscribers.remove(&key);
         self.state.jobs.retain(|_, job| job.object() != Some(key));
         self.state.object_index.by_name.remove(&SubscriptionId::of(&object));
         self.drop_reader(object.reader);

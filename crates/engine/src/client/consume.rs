@@ -201,6 +201,7 @@ impl Broker {
         if let Some(consumer) = self.clients.consumers.get_mut(consumer) {
             (consumer.asked, consumer.user) = (asked, user);
         }
+        self.review_screening(consumer);
         if address.is_none() {
             self.storage.state.made_by(store, Maker::Consumer(consumer));
         }
@@ -439,7 +440,12 @@ impl Broker {
             }
         }
         self.make_way(conn, name, found)?;
-        self.storage.create_object(store, owner, name, wanted, MadeBy::FirstUse).ok_or_else(connection_gone)
+        let key = self
+            .storage
+            .create_object(store, owner, name, wanted, MadeBy::FirstUse)
+            .ok_or_else(connection_gone)?;
+        self.rebind(key, conn);
+        Ok(key)
     }
 
     /// A subscription that came from another broker belongs to its first consumer's user who may have all of its topics (OW-39).

@@ -50,6 +50,8 @@ pub(crate) struct Consumer {
     pub asked: Option<(Right, Subject)>,
     /// Its user, where users log in.
     pub user: Option<Box<str>>,
+    /// Each message is checked against the denials of that user (`access::dead_letters`).
+    pub is_screened: bool,
     /// The flow to a neighbour that it is; `None`: a client's.
     pub flow: Option<FlowKey>,
     /// The unanswered bytes of that flow, if its neighbour is a Postroad.
@@ -131,6 +133,7 @@ impl Consumer {
             filter: None,
             asked: None,
             user: None,
+            is_screened: false,
             flow: None,
             under_way: None,
             detour: None,
@@ -232,7 +235,7 @@ impl Consumer {
     /// Whether it takes only some messages, so that it must be asked about each.
     #[must_use]
     pub(crate) fn is_selective(&self) -> bool {
-        self.filter.is_some() || self.detour.is_some() || !self.withheld.is_empty()
+        self.filter.is_some() || self.detour.is_some() || self.is_screened || !self.withheld.is_empty()
     }
 
     /// Whether it may be sent many messages without a decision between them.

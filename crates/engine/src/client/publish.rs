@@ -8,7 +8,7 @@ use crate::state::State;
 use postroad_model::address::{Kind, Options};
 use postroad_model::id::StoreKey;
 use postroad_model::message::Incoming;
-use postroad_model::refusal::Refusal;
+use postroad_model::refusal::{Code, Refusal};
 use std::sync::Arc;
 
 impl Broker {
@@ -49,7 +49,9 @@ impl Broker {
             }
             Err(refusal) => {
                 let client = &self.clients.conns[&conn];
-                if (durable && refusal.code.is_for_room() && client.stops_when_full) || client.is_bridge() {
+                // Its client sends it again with all that follow, so those must not be stored now.
+                let is_resent = refusal.code.is_for_room() || refusal.code == Code::NotAuthorized;
+                if (durable && is_resent && client.stops_when_full) || client.is_bridge() {
                     self.close_producer_quietly(key);
                 }
                 let outcome = Publication::Refused(Arc::new(refusal));

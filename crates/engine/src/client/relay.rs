@@ -114,14 +114,14 @@ impl Broker {
                 .conns
                 .get(&conn)
                 .is_some_and(|conn| conn.stops_when_full || (conn.is_bridge() && !may_pass));
-        let has_right = || {
-            state
-                .check_right(self.user_of(conn), Right::Send, &state.subject_written(to, message.to_kind))
-                .is_ok()
-        };
-        if !(is_acknowledged || message.is_unanswered) || refusal.code == Code::NotAuthorized || !has_right()
-        {
+        if !(is_acknowledged || message.is_unanswered) || refusal.code == Code::NotAuthorized {
             return Err(refusal);
+        }
+        let subject = state.subject_written(to, message.to_kind);
+        if let Err(denial) = state.check_right(self.user_of(conn), Right::Send, &subject) {
+            // The adapter of MQTT 3.1.1 would acknowledge any other refusal.
+            let is_device = self.clients.conns.get(&conn).is_some_and(|conn| conn.stops_when_full);
+            return Err(if is_device { denial } else { refusal });
         }
         match (self.dead_letter_refused(conn, (to, message.to_kind), message, &refusal), is_acknowledged) {
             (true, true) => Ok(()),

@@ -41,9 +41,7 @@ pub(crate) fn apply_defined(storage: &mut Storage, name: String, definition: Def
     }
     let is_new = storage.state.definitions.insert(key.clone(), Defined { definition, made_by }).is_none();
     storage.state.other_names += usize::from(is_new && key.0.is_queue_like());
-    if key.0 == Noun::Link {
-        federation::on_link_stored(storage, &key.1);
-    }
+    on_stored(storage, &key);
 }
 
 pub(crate) fn apply_undefined(storage: &mut Storage, noun: Noun, name: String) {
@@ -60,8 +58,16 @@ pub(crate) fn apply_undefined(storage: &mut Storage, noun: Noun, name: String) {
     }
     let was_there = storage.state.definitions.remove(&key).is_some();
     storage.state.other_names -= usize::from(was_there && noun.is_queue_like());
-    if noun == Noun::Link {
-        federation::on_link_stored(storage, &key.1);
+    on_stored(storage, &key);
+}
+
+/// Updates what is derived from a definition, after it was stored or removed.
+fn on_stored(storage: &mut Storage, (noun, name): &(Noun, String)) {
+    match noun {
+        Noun::Link => federation::on_link_stored(storage, name),
+        Noun::Authority => storage.state.index_branches(name),
+        Noun::Topic => storage.state.index_branches_of(name),
+        _ => {}
     }
 }
 

@@ -2,11 +2,11 @@
 
 use crate::broker::Broker;
 use crate::command::ConnId;
+use crate::federation;
 use crate::state::State;
 use crate::store::Store;
 use crate::store::message_ids::MAX_KNOWN_ID;
 use postroad_amqp_codec::Value;
-use postroad_model::mention::Mention;
 use postroad_model::message::{Incoming, Message, bad_message};
 use postroad_model::refusal::{Code, Refusal};
 
@@ -26,12 +26,12 @@ pub(crate) fn with_user_id(message: &Message, user: &str) -> Result<Message, Ref
 }
 
 impl Broker {
-    /// Refuses a message that names another user than its sender's login, if the listener asks for that (AU-17). This is the first
+    /// Refuses a message that names another user than its sender's login (AU-17). This is the first
     /// check of a client's message: a later refusal may keep the message as a dead letter. Then `populate_user_id` applies.
     #[expect(clippy::inline_always, reason = "it saves copies of its result on the hot path")]
     #[inline(always)]
     pub(crate) fn check_user_id(&self, conn: ConnId, message: &mut Incoming) -> Result<(), Refusal> {
-        if !self.clients.checking_user_id.is_empty() {
+        if self.storage.state.knows_users() || !self.clients.checking_user_id.is_empty() {
             self.compare_user_id(conn, message)?;
         }
         if self.storage.state.settings.populate_user_id {
@@ -51,25 +51,21 @@ impl Broker {
     }
 
     #[inline(never)]
-    fn compare_user_id(&self, conn: ConnId, message: &Incoming) -> Result<(), Refusal> {
-        let client = &self.clients.open(conn)?.client;
-        if !client.checks_user_id {
+    fn compare_user_id(&self, conn: ConnId, Incoming { message, .. }: &Incoming) -> Result<(), Refusal> {
+        if message.application_properties().is_empty() && message.user_id().is_none() {
             return Ok(());
         }
-        let property = |name| message.message.application_property(name)?.as_str().map(str::as_bytes);
-        // STOMP has no field for the user id, so its header `user-id` is stored as a property.
-        let header = if client.protocol == "stomp" { property("user-id") } else { None };
-        let user = self.name_of_user(conn);
-        let mut claims = [message.message.user_id(), property("JMSXUserID"), header].into_iter().flatten();
-        // Some clients write an empty id for none.
-        if claims.all(|claim| claim.is_empty() || claim == user.as_bytes()) {
-            return Ok(());
+        let (state, client) = (&self.storage.state, &self.clients.open(conn)?.client);
+        // Administrators, bridges and links pass on the messages of others, and `populate_user_id` corrects the id.
+        let is_exempt = || {
+            state.settings.populate_user_id
+                || state.person(&client.user).is_none()
+                || federation::recheck_login(state, conn).is_some()
+        };
+        match state.check_stated_user(&client.user, message, client.protocol == "stomp") {
+            Err(_) if !client.checks_user_id && is_exempt() => Ok(()),
+            checked => checked,
         }
-        let text = format!(
-            "the message's user-id {}: omit it, or set it to the authenticated user",
-            Mention::ExpectedUser(user)
-        );
-        Err(Refusal::new(Code::NotAuthorized, "user-id", text))
     }
 }
 

@@ -12,6 +12,7 @@ use crate::store::event_log::Entry;
 use crate::traffic::excerpt::{Budget, single_value};
 use crate::view::View;
 use postroad_amqp_codec::message::ValueRef;
+use postroad_model::definition::Right;
 use postroad_model::id::{EventId, StoreKey};
 use postroad_model::message::Message;
 use postroad_model::refusal::{Code, Refusal};
@@ -39,9 +40,10 @@ pub(super) fn browse_store(
     selection: &Selection,
     text: Option<&str>,
     page: &Page,
+    by: Option<&str>,
 ) -> Result<Response, Refusal> {
     let key = stores::store_key(&broker.storage.state, kind, name)?;
-    browse_events(broker, key, name, selection, text, page)
+    browse_events(broker, key, name, selection, text, page, by)
 }
 
 /// The form of a body, and its bytes. Those of a map or a list are its AMQP encoding, in which texts are UTF-8.
@@ -82,7 +84,7 @@ pub(super) fn body_piece(
     Ok(Response::Body(BodyPiece { form, size: body.len(), data: message.bytes().slice_ref(piece) }))
 }
 
-/// With `text`, only messages whose body contains it.
+/// With `text`, only messages whose body contains it. Dead letters that the principal `by` is denied are left out.
 pub(crate) fn browse_events(
     broker: &Broker,
     key: StoreKey,
@@ -90,6 +92,7 @@ pub(crate) fn browse_events(
     selection: &Selection,
     text: Option<&str>,
     page: &Page,
+    by: Option<&str>,
 ) -> Result<Response, Refusal> {
     let filter = parse_selector(selection.filter.as_deref())?;
     let range = super::stores::selection_range(selection, name)?;
@@ -105,7 +108,13 @@ pub(crate) fn browse_events(
         searched.set(searched.get() + body.len());
         !body.utf8_chunks().any(|chunk| chunk.valid().contains(text))
     };
+    let screened = by.filter(|_| broker.storage.state.screens(store));
     let (entries, next) = look_through(store, range, begin, page.limit, enough, |entry| {
+        if screened
+            .is_some_and(|by| broker.storage.state.is_denied_letter(by, Right::Browse, store, entry.event()))
+        {
+            return Look::Pass;
+        }
         match look_for(broker, &filter, entry) {
             Look::Take if lacks_text(entry) => Look::Pass,
             other => other,
@@ -133,7 +142,7 @@ pub(super) fn browse_object(
     let key = objects::object_key(&broker.storage.state, channel, owner, name)?;
     if let Some(queue) = broker.storage.state.backlog(key).map(|queue| queue.key) {
         // The events that are not in the queue yet follow those that are.
-        let response = browse_events(broker, queue, name, selection, None, page)?;
+        let response = browse_events(broker, queue, name, selection, None, page, None)?;
         let (Response::Events { items, next: None }, Some(unfilled)) =
             (&response, broker.storage.state.first_unfilled(key))
         else {

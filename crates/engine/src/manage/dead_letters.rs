@@ -43,7 +43,12 @@ pub(super) fn resend(
     let key = stores::store_key(&broker.storage.state, StoreKind::Queue, queue)?;
     let range = selection_range(selection, queue)?;
     let last = range.1.min(broker.storage.state.stores[key].next_id.saturating_sub(1));
-    let (events, next) = selected(broker, key, range, selection)?;
+    let reads = matches!(to, Resend::Forward(_)) || selection.reads_properties();
+    let is_denied = |store: &Store, event: &StoredEvent| {
+        let operator = principal.map(|principal| Operator { state: &broker.storage.state, principal });
+        operator.is_some_and(|operator| operator.is_denied_change(store, event, reads))
+    };
+    let (events, next) = selected(broker, key, range, selection, is_denied)?;
     let (next, mut resent, mut stuck) = (next.filter(|next| *next <= last), 0, Vec::new());
     if broker.comes_again() {
         return Ok(Response::Resent { resent, stuck, next, last });
@@ -99,6 +104,7 @@ fn selected(
     key: StoreKey,
     (from, to): (EventId, EventId),
     selection: &Selection,
+    is_denied: impl Fn(&Store, &StoredEvent) -> bool,
 ) -> Result<(Vec<StoredEvent>, Option<EventId>), Refusal> {
     let filter = parse_selector(selection.filter.as_deref())?;
     let (mut events, mut looks) = (Vec::new(), 0);
@@ -115,7 +121,7 @@ fn selected(
             })
         };
         let enough = broker.storage.state.turn.have_looked_enough();
-        if !entry.hold().is_out() && filter.as_ref().is_none_or(matches) {
+        if !entry.hold().is_out() && !is_denied(store, entry.event()) && filter.as_ref().is_none_or(matches) {
             events.push(entry.event().clone());
         }
         if enough {

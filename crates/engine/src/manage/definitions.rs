@@ -10,7 +10,7 @@ use crate::storage::Storage;
 use crate::topic::mq::attributes;
 use crate::topic::settings;
 use crate::{definition, federation, topic};
-use postroad_model::definition::{BridgeSettings, Definition, Noun, Plain};
+use postroad_model::definition::{AuthoritySettings, BridgeSettings, Definition, Noun, Plain};
 use postroad_model::pattern;
 use postroad_model::refusal::{Code, Refusal};
 use postroad_record::{MadeBy, Record};
@@ -26,6 +26,9 @@ pub(super) fn put_definition(
     let noun = definition.noun();
     definition::check_changeable(engine.state(), noun, name)?;
     federation::check_strands_nothing(engine.state(), name, &definition)?;
+    if noun == Noun::User {
+        engine.state().check_former_grants(name)?;
+    }
     let created = topics::define(&mut engine.broker, name, definition, MadeBy::Operator)?;
     if noun == Noun::Link {
         federation::on_link_defined(&mut engine.broker, name);
@@ -62,8 +65,19 @@ pub(crate) fn undefine(engine: &mut Engine, noun: Noun, name: &str) {
     if noun == Noun::Bridge {
         bridges::end(&mut engine.broker, name);
     }
+    prepare_access(engine.storage(), noun, name, None);
     engine.storage().record(Record::Undefined { noun, name: name.to_owned() }, true);
     topic::subscribe::end_subscription_named(&mut engine.broker, noun, name);
+}
+
+/// Updates the facts about ACL entries, before a definition is written or deleted.
+fn prepare_access(storage: &mut Storage, noun: Noun, name: &str, new: Option<&Definition>) {
+    if noun == Noun::Authority {
+        storage.unmark_former_grant(name);
+        storage.release_denied_topics(name, new.and_then(AuthoritySettings::unwrap));
+    } else if noun == Noun::Topic && definition::exists(&storage.state, noun, name) != new.is_some() {
+        storage.keep_denied_topics(name);
+    }
 }
 
 /// Makes or alters a definition; whether it is new.
@@ -89,8 +103,12 @@ pub(super) fn define(
     // An operator who changes a setting does not take the thing away from the file.
     let stays = known.is_some_and(|known| known.made_by == MadeBy::Configuration);
     let made_by = if stays && made_by == MadeBy::Operator { MadeBy::Configuration } else { made_by };
-    if known.is_none_or(|known| known.definition != definition || known.made_by != made_by) {
+    let differs = known.is_none_or(|known| known.definition != definition || known.made_by != made_by);
+    if differs {
         storage.state.check_disk(name)?;
+    }
+    prepare_access(storage, noun, name, Some(&definition));
+    if differs {
         attributes::records(name, definition, made_by).for_each(|record| storage.record(record, true));
     }
     Ok(created)

@@ -135,10 +135,10 @@ fn carry_out(
             return stores::purge_store(broker, reply, kind, &name, selection);
         }
         Request::BrowseStore { kind, name, selection, page } => {
-            browse::browse_store(broker, (kind, &name), &selection, None, &page)?
+            browse::browse_store(broker, (kind, &name), &selection, None, &page, by)?
         }
         Request::SearchStore { kind, name, selection, text, page } => {
-            browse::browse_store(broker, (kind, &name), &selection, Some(&text), &page)?
+            browse::browse_store(broker, (kind, &name), &selection, Some(&text), &page, by)?
         }
         Request::Resend { queue, selection, to } => {
             dead_letters::resend(broker, &queue, &selection, &to, by)?

@@ -36,7 +36,7 @@ pub(super) fn search(engine: &Engine, filter: String, from: SearchPlace) -> Resu
     let selection = Selection { filter: Some(filter), ..Selection::default() };
     let page = Page { after: from.page.filter(|_| number == from.store), limit: FOUND };
     let (events, page) =
-        match browse::browse_events(&engine.broker, store.key, &store.name, &selection, None, &page)? {
+        match browse::browse_events(&engine.broker, store.key, &store.name, &selection, None, &page, None)? {
             Response::Events { items, next } => (items, next),
             _ => (Vec::new(), None),
         };

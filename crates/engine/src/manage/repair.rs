@@ -154,7 +154,8 @@ fn attribute(
     if let Some(transit) = extra.transit.as_mut().filter(|transit| transit.user.is_some()) {
         *transit = Arc::new(Transit { user: Some(principal.to_owned()), ..Transit::clone(transit) });
     }
-    if state.settings.populate_user_id || message.user_name().is_some() {
+    let states_user = message.user_name().is_some() || message.application_property("JMSXUserID").is_some();
+    if state.settings.populate_user_id || states_user {
         with_user_id(&message, user_name(principal))
     } else {
         Ok(message)

@@ -43,7 +43,7 @@ pub(crate) fn answer_about_topics(
                 return Ok(Response::Events { items: Vec::new(), next: None });
             };
             let selection = Selection { from: id, to: id, filter: None };
-            browse_events(broker, store, &topic, &selection, None, &Page { after: None, limit: 1 })
+            browse_events(broker, store, &topic, &selection, None, &Page { after: None, limit: 1 }, None)
         }
         TopicRequest::Tail { topic, after } => {
             check_topic_filter(&topic, most, levels)?;

@@ -66,7 +66,9 @@ pub(super) fn define(
             let is_user = matches!(other, Definition::User(_));
             let created = definitions::define(&mut broker.storage, name, other, made_by)?;
             // A new user has no connections yet, and devices get theirs by the thousand.
-            if is_about_rights && !(is_user && created) {
+            if is_user && created {
+                broker.revoke_former_grants(name);
+            } else if is_about_rights {
                 broker.review_consumers();
             }
             Ok(created)
@@ -99,6 +101,7 @@ fn make_stream(
 
 /// Ends a stream: its topic object goes, and its queue if it is empty. Else that is an ordinary one from now on.
 pub(super) fn end_stream(broker: &mut Broker, name: &str) {
+    broker.storage.keep_denied_topics(name);
     broker.storage.record(Record::Undefined { noun: Noun::Topic, name: name.to_owned() }, true);
     let Ok(key) = stores::store_key(&broker.storage.state, StoreKind::Queue, name) else { return };
     let Some(store) = broker.storage.state.store(key) else { return };
@@ -134,7 +137,7 @@ pub(super) fn all_implied(state: &State, noun: Noun) -> BTreeMap<String, Defined
 
 /// Warnings about a stream or a topic object (STR-5, STR-8, AU-5).
 pub(super) fn topic_warnings(state: &State, noun: Noun, name: &str) -> Vec<String> {
-    if let Some(AuthoritySettings { topic, queue, own, .. }) =
+    if let Some(AuthoritySettings { topic, queue, own, allow, .. }) =
         definition::plain(state, name).filter(|_| noun == Noun::Authority)
     {
         if !queue.is_empty()
@@ -164,10 +167,14 @@ pub(super) fn topic_warnings(state: &State, noun: Noun, name: &str) -> Vec<Strin
             || topic.strip_suffix(".>").is_some_and(|stem| !stem.contains(['*', '>']))
             || settings::string_of_object(state, topic).is_some()
             || state.channels.contains_key(topic.as_str());
-        let text = format!(
-            "the ACL entry has no effect: no topic object or channel is named '{topic}'. Create one with 'postroad topic create'"
-        );
-        return Vec::from_iter((!is_known).then_some(text));
+        let unknown = (!is_known && !allow.is_empty()).then(|| {
+            format!("the ACL entry's 'allow' has no effect: no topic object or channel is named '{topic}'. Create one with 'postroad topic create'")
+        });
+        let kept = state.facts.denied_topics.get(name).into_iter().flatten();
+        let kept = kept.filter(|kept| *kept != settings::string_of_object(state, topic).unwrap_or(topic)).map(|kept| {
+            format!("the ACL entry also denies the topic '{kept}', which '{topic}' stood for. To end that, delete the entry")
+        });
+        return unknown.into_iter().chain(kept).collect();
     }
     if noun == Noun::Topic {
         let is_ignored = matches!(name, DEFAULT_STREAM | DEFAULT_SUBPOINT)

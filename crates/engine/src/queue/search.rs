@@ -243,7 +243,7 @@ impl<'a> Search<'a> {
         self.ask(ring.in_turn_among(&idle.others), |turn, consumer| joining.push((turn, consumer)));
         for (turn, consumer) in joining {
             let own = &self.consumers[consumer];
-            let is_plain = own.detour.is_none() && own.withheld.is_empty();
+            let is_plain = own.detour.is_none() && !own.is_screened && own.withheld.is_empty();
             if let Some(selector) =
                 own.filter.as_ref().filter(|selector| is_plain && selector.equality().is_some())
             {
@@ -319,9 +319,11 @@ impl<'a> Search<'a> {
 
     /// Whether a consumer takes a message that matches its selector.
     fn member_takes(&self, consumer: ConsumerKey, id: EventId) -> bool {
-        let withheld = &self.consumers[consumer].withheld;
+        let own = &self.consumers[consumer];
+        let withheld = &own.withheld;
         let is_withheld = withheld.is_full()
             || withheld.has_refused(id)
+            || (own.is_screened && self.state.is_screened_from(own, self.store, self.store.log[id].event()))
             || withheld.waits_until(id, self.state.now.mono).is_some();
         !is_withheld && !self.is_for_another(id, consumer)
     }
@@ -363,9 +365,11 @@ pub(crate) fn waits_for_group(
     waits
 }
 
-/// Whether a consumer's own filter and its refusals let an event through.
+/// Whether a consumer's own filter, its refusals and its user's denials let an event through.
 pub(super) fn wants(state: &State, store: &Store, consumer: &Consumer, id: EventId) -> bool {
-    if consumer.withheld.has_refused(id) {
+    if consumer.withheld.has_refused(id)
+        || (consumer.is_screened && state.is_screened_from(consumer, store, store.log[id].event()))
+    {
         return false;
     }
     if let Some(detour) = consumer.detour {

@@ -316,7 +316,11 @@ impl<'a> SessionManager<'a> {
         if state.was_deleted(&user) {
             return tracing::warn!(%client, %topic, user = user_name(&user), "will message not published: its user was deleted");
         }
-        if let Err(refusal) = state.check_right(&user, Right::Send, &Subject::Topic(topic.clone())) {
+        let mut checked = state.check_right(&user, Right::Send, &Subject::Topic(topic.clone()));
+        if state.person(&user).is_some() && !state.settings.populate_user_id {
+            checked = checked.and_then(|()| state.check_stated_user(&user, &message, false));
+        }
+        if let Err(refusal) = checked {
             return tracing::warn!(%client, %topic, error = %refusal, "will message not published");
         }
         let mut allowed = settings::topic_to_publish(state, &topic).map(|place| place.label(&mut message));

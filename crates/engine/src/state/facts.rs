@@ -48,6 +48,9 @@ pub(crate) struct Facts {
     pub(crate) missed: BTreeMap<(ObjectKey, String), Range<EventId>>,
     pub(crate) temporary_queues: TrackedMap<String, String>,
     pub(crate) known_links: TrackedMap<(BrokerId, Arc<str>), KnownLink>,
+    pub(crate) subscribers: TrackedMap<ObjectKey, String>,
+    pub(crate) former_grants: BTreeMap<String, String>,
+    pub(crate) denied_topics: BTreeMap<String, Vec<String>>,
     unknown: BTreeMap<FactKey, RawFact>,
 }
 
@@ -107,6 +110,12 @@ impl Storage {
             Fact::KnownLink { broker, name, link } => {
                 put_tracked(&mut facts.known_links, (broker, name.into()), link.map(|it| *it));
             }
+            Fact::Subscriber { object, user } => put_tracked(&mut facts.subscribers, object, user),
+            Fact::FormerGrant { entry, principal } => put(&mut facts.former_grants, entry, principal),
+            Fact::DeniedTopics { entry, topics } => {
+                put(&mut facts.denied_topics, entry.clone(), (!topics.is_empty()).then_some(topics));
+                self.state.index_branches(&entry);
+            }
             Fact::Unknown(raw) => {
                 if let Some(removal) = raw.removal() {
                     self.apply_fact(removal);
@@ -137,6 +146,9 @@ impl Facts {
         });
         sink.each(&self.temporary_queues, |name, user, visit| {
             visit(Fact::TemporaryQueue { name: name.clone(), user: Some(user.clone()) }.into());
+        });
+        sink.each(&self.subscribers, |&object, user, visit| {
+            visit(Fact::Subscriber { object, user: Some(user.clone()) }.into());
         });
         sink.each(&self.known_links, |(broker, name), link, visit| {
             let link = Some(Box::new(link.clone()));
@@ -192,6 +204,9 @@ impl Facts {
             missed,
             temporary_queues: _,
             known_links: _,
+            subscribers: _,
+            former_grants,
+            denied_topics,
             unknown,
         } = self;
         self.single().for_each(&mut *visit);
@@ -219,6 +234,12 @@ impl Facts {
         }
         for ((object, filter), range) in missed {
             visit(Fact::Missed { object: *object, filter: filter.clone(), range: Some(range.clone()) });
+        }
+        for (entry, principal) in former_grants {
+            visit(Fact::FormerGrant { entry: entry.clone(), principal: Some(principal.clone()) });
+        }
+        for (entry, topics) in denied_topics {
+            visit(Fact::DeniedTopics { entry: entry.clone(), topics: topics.clone() });
         }
         unknown.values().cloned().map(Fact::Unknown).for_each(visit);
     }
@@ -274,7 +295,9 @@ fn survives_salvage(state: &State, fact: &Fact, lost_state: bool) -> bool {
         Fact::Backfilled { .. } => state.broker_id != [0; 16],
         // A new `$topics` gives the ids of the range to other publications.
         Fact::Delegation(_) => state.fanout.log.is_some(),
-        Fact::Leftover { object, .. } | Fact::Missed { object, .. } => state.objects.contains_key(object),
+        Fact::Leftover { object, .. } | Fact::Missed { object, .. } | Fact::Subscriber { object, .. } => {
+            state.objects.contains_key(object)
+        }
         Fact::Behaviour(_)
         | Fact::Upgraded(_)
         | Fact::UserIdentity { .. }
@@ -299,6 +322,8 @@ fn survives_salvage(state: &State, fact: &Fact, lost_state: bool) -> bool {
         | Fact::Delayed { .. }
         | Fact::TemporaryQueue { .. }
         | Fact::KnownLink { .. }
+        | Fact::FormerGrant { .. }
+        | Fact::DeniedTopics { .. }
         | Fact::Unknown(_) => true,
     }
 }

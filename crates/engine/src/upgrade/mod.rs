@@ -6,6 +6,7 @@
 //! A cluster applies its file only when all members have started with it. So the rules that would discard stored messages are met
 //! where they take effect: `backlogs` tells those messages by the time of the upgrade.
 
+mod access;
 mod backlogs;
 mod report;
 mod subscriptions;

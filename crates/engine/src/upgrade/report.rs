@@ -38,7 +38,7 @@ impl Report {
         self.0.entry((change, noun, name.to_owned())).or_default().push(effect);
     }
 
-    pub(super) fn into_list(self) -> Vec<Migration> {
+    pub(crate) fn into_list(self) -> Vec<Migration> {
         let entry = |((change, noun, name), effects): ((_, Noun, _), Vec<String>)| Migration {
             change,
             noun: noun.as_str(),

@@ -109,6 +109,21 @@ impl RawFact {
             ("~instances", _) => {
                 Fact::Instances { name, instances: self.parse(from_json)?.unwrap_or_default() }
             }
+            _ => return self.decode_of_definition(),
+        })
+    }
+
+    /// Decodes the kinds that belong to a definition or a subscription.
+    fn decode_of_definition(&self) -> Result<Fact, Unreadable> {
+        let name = self.key.name.clone();
+        Ok(match (self.key.kind.as_str(), self.key.name.as_str()) {
+            ("~subscriber", key) => {
+                Fact::Subscriber { object: object_key(key)?, user: self.parse(from_json)? }
+            }
+            ("~former-grant", _) => Fact::FormerGrant { entry: name, principal: self.parse(from_json)? },
+            ("~denied-topics", _) => {
+                Fact::DeniedTopics { entry: name, topics: self.parse(from_json)?.unwrap_or_default() }
+            }
             ("~mqi alias", _) => self.mqi_attributes(Noun::Alias)?,
             ("~mqi remote", _) => self.mqi_attributes(Noun::Remote)?,
             ("~mqi topic", _) => self.mqi_attributes(Noun::Topic)?,
@@ -148,6 +163,7 @@ impl From<RawFact> for Fact {
 }
 
 impl From<Fact> for RawFact {
+    #[expect(clippy::too_many_lines, reason = "it names every kind, so that none is forgotten")]
     fn from(fact: Fact) -> Self {
         let flag = |holds: bool| holds.then(|| "true".to_owned());
         match fact {
@@ -216,6 +232,15 @@ impl From<Fact> for RawFact {
             Fact::TemporaryQueue { name, user } => Self::new("~temporary", name, user.as_ref().map(to_json)),
             Fact::KnownLink { broker, name, link } => {
                 Self::new("~link", format!("{broker} {name}"), link.as_ref().map(to_json))
+            }
+            Fact::Subscriber { object, user } => {
+                Self::new("~subscriber", object.0.to_string(), user.as_ref().map(to_json))
+            }
+            Fact::FormerGrant { entry, principal } => {
+                Self::new("~former-grant", entry, principal.as_ref().map(to_json))
+            }
+            Fact::DeniedTopics { entry, topics } => {
+                Self::new("~denied-topics", entry, (!topics.is_empty()).then(|| to_json(&topics)))
             }
             Fact::Unknown(raw) => raw,
         }

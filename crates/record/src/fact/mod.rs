@@ -198,6 +198,27 @@ pub enum Fact {
         /// Its state.
         link: Option<Box<KnownLink>>,
     },
+    /// The user who owns a client's durable subscription to a channel (AU-33). It ends with the subscription.
+    Subscriber {
+        /// The subscription.
+        object: ObjectKey,
+        /// The user's name, or the principal of a deleted user.
+        user: Option<String>,
+    },
+    /// An ACL entry allows something to a user who was deleted (USR-7).
+    FormerGrant {
+        /// The entry's name.
+        entry: String,
+        /// The principal that stands for the deleted user.
+        principal: Option<String>,
+    },
+    /// The topics that an ACL entry goes on denying, although their definition was deleted or hidden (AU-7).
+    DeniedTopics {
+        /// The entry's name.
+        entry: String,
+        /// The topic strings.
+        topics: Vec<String>,
+    },
     /// A fact whose kind or value this release can't read. It is kept unchanged.
     Unknown(RawFact),
 }

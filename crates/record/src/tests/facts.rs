@@ -26,7 +26,8 @@ macro_rules! names {
 names! {
     Configured, Behaviour, ClockSteps, FileUsers, Disowned, Resends, RefusedPeer, Replaced, Rebuilt, Backfilled,
     HubFilter, Delegation, HomeResolved, MqiAttributes, Advertised, Instances, Delayed, UserIdentity, Leftover, Missed,
-    TemporaryQueue, Suspended, KnownLink, KnownChannel, Closings, OutdatedHub, RoutedByPeer, NewHub, Upgraded
+    TemporaryQueue, Suspended, KnownLink, KnownChannel, Closings, OutdatedHub, RoutedByPeer, NewHub, Upgraded,
+    Subscriber, FormerGrant, DeniedTopics
 }
 
 fn queue(name: &str, json: &str) -> Fact {
@@ -147,6 +148,9 @@ fn samples() -> Vec<Fact> {
         Fact::RoutedByPeer { channel: "news".into(), peer: hub, holds: true },
         Fact::NewHub { name: "hub".into(), holds: true },
         Fact::Upgraded(Some(Upgrade { from: 3, until: 1_000 })),
+        Fact::Subscriber { object, user: Some("app".into()) },
+        Fact::FormerGrant { entry: "shop".into(), principal: Some("app|deleted".into()) },
+        Fact::DeniedTopics { entry: "no-hr".into(), topics: vec!["company/hr".into()] },
     ]
 }
 

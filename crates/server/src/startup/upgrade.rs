@@ -42,7 +42,8 @@ pub fn check_upgrade(folder: &Path, config: Option<&Config>) -> Result<UpgradeRe
     }
     engine.bootstrap(now.wall);
     let refused = config.map(|config| super::define::rehearse(&mut engine, config, now).refused);
-    let migration = engine.migrate(config.is_some_and(has_activemq_dialect));
+    let mut migration = engine.migrate(config.is_some_and(has_activemq_dialect));
+    migration.extend(engine.access_changes());
     let mut stopped = engine.stopped_definitions();
     stopped.extend(refused.into_iter().flatten().map(|it| StoppedView {
         noun: it.thing.noun.as_str().to_owned(),
