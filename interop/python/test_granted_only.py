@@ -114,11 +114,9 @@ def test_a_recreated_site_keeps_its_backlog(site, make_broker, tmp_path):
     def admit():
         site.api.must("PUT", "users", "B", body={"password": PASSWORD, "brokers": ["B"]})
 
-    def grant():
-        site.let("site", "user:B", allow=["send", "receive"])
-
     (tmp_path / "word").write_text(PASSWORD)
-    admit(), grant()
+    admit()
+    site.let("site", "user:B", allow=["send", "receive"])
     far = make_broker(name="B")
     far.link(site, auth={"user": "B", "password_file": str(tmp_path / "word")})
     reader = far.connect("reader").receiver("topic://news/#", durable=True)
@@ -129,12 +127,17 @@ def test_a_recreated_site_keeps_its_backlog(site, make_broker, tmp_path):
     site.api.must("DELETE", "users", "B")
     sender.send("between", durable=True)
     admit()
+    site.restart()
+    site.connect(user="root", password=PASSWORD).sender("topic://news/x").send("after", durable=True)
     far.api.must("POST", "links", "A", "start")
-    eventually(lambda: far.link_state("A"), "running")
-    await_idle(site, far)
-    assert reader.drain() == []
-    grant()
-    assert reader.accept(2) == ["before", "between"]
+    eventually(lambda: "may not connect" in far.api.must("GET", "links", "A")["reason"])
+    assert not may(site, "B", "receive", "topic://news/x") and reader.drain() == []
+    site.let("topics", "user:B", topic=BASE, allow=["receive"])
+    far.api.must("POST", "links", "A", "stop")
+    far.api.must("POST", "links", "A", "start")
+    assert reader.accept(3) == ["before", "between", "after"]
+    assert not may(site, "B", "send", "orders")
+    proves("USR-7")
 
 
 def subscribe(broker, name, **options):
@@ -152,7 +155,7 @@ def test_a_durable_subscription_to_a_channel_belongs_to_its_user(site):
         site.restart(how)
         assert_refused(subscribe, site, "al")
         assert_refused(subscribe, site, "al", selector="a = 1")
-        assert_refused(site.connect("laptop", user="al", password=PASSWORD).lookup, "mail")
+        assert_refused(lambda: site.connect("laptop", user="al", password=PASSWORD).lookup("mail").receive())
     site.drop_clients()
     apply(site, with_jo.replace(user("jo", "staff"), ""))
     site.api.must("PUT", "users", "jo", body={"password": PASSWORD, "groups": ["staff"]})
@@ -264,7 +267,7 @@ def test_an_operator_neither_reads_nor_removes_a_denied_dead_letter(letters):
         ("PATCH", "queues/DLQ", {"expiry_queue": "mine", "ttl": "1s"}),
     ]
     assert [jo.raw(method, f"/api/v1/{path}", body).code for method, path, body in requests] == ["NOT_AUTHORIZED"] * len(requests)
-    jo.must("POST", "dead-letters", body={"queue": "DLQ", "action": "forward", "to": "mine"})
+    jo.must("POST", "dead-letters", body={"queue": "DLQ", "action": "forward", "address": "mine"})
     assert [letters.depth(name, "queues") for name in ("DLQ", "mine")] == [2, 1]
     deny_origins(letters, "manage")
     assert jo.call("POST", "queues", "DLQ", "purge", body={}).code == "NOT_AUTHORIZED"

@@ -35,7 +35,7 @@ impl State {
 }
 
 impl Storage {
-    /// Keeps the topics denied that a name stands for, before a topic object of that name is created or deleted.
+    /// Keeps the topics denied that a name stands for, before a topic object of that name is created or deleted, or a channel is deleted.
     pub(crate) fn keep_denied_topics(&mut self, object: &str) {
         let channel = || self.state.channels.contains_key(object).then_some(object);
         let string = string_of_object(&self.state, object).or_else(channel).filter(|it| !it.is_empty());

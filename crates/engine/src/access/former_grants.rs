@@ -1,21 +1,25 @@
 //! The permissions of a deleted user don't pass to a new user of that name (USR-7).
 //!
 //! A deletion only marks the entries: they still fill the user's subscriptions, and the user may return to the file (USR-6). They
-//! lose their `allow` when another user gets the name.
+//! lose their `allow` when another user gets the name. A site would lose its queued publications with them, so its new user waits
+//! without any permission until it is granted `receive` again.
 
 use super::users::removed_user;
-use crate::broker::Broker;
 use crate::definition::{self, Defined};
 use crate::state::State;
 use crate::storage::Storage;
 use postroad_access::{ADMIN, Person};
-use postroad_model::definition::{AuthoritySettings, Definition, Noun, Plain, Right};
+use postroad_model::definition::{AuthoritySettings, Definition, Noun, Plain, Right, UserSettings};
 use postroad_model::refusal::Refusal;
 use postroad_record::{Fact, MadeBy, Record};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The entry that keeps `connect` restricted when the last entry that allows it is revoked.
 const CONNECT_ENTRY: &str = "connect-restricted";
+
+/// The warning about a site's new user that waits.
+pub(super) const WAITING_SITE: &str = "publications are kept for the site of a deleted user with this name, so the new user can't link yet: \
+    grant it 'receive' again, or delete the former ACL entries to discard them";
 
 impl State {
     /// The entries that allow something to this user by name.
@@ -26,15 +30,31 @@ impl State {
     }
 
     /// The entries that were written for an earlier user of this name.
-    fn former_grants(&self, user: &str) -> Vec<String> {
-        let marked = self.facts.former_grants.iter().filter(|(_, owner)| removed_user(owner) == Some(user));
-        marked.map(|(entry, _)| entry.clone()).collect()
+    pub(crate) fn former_grants(&self, user: &str) -> impl Iterator<Item = &str> {
+        let marked =
+            self.facts.former_grants.iter().filter(move |(_, owner)| removed_user(owner) == Some(user));
+        marked.map(|(entry, _)| entry.as_str())
+    }
+
+    /// Whether a user is a site with remote subscribers that only the `former` entries let have their publications.
+    fn must_wait(&self, user: &str, former: &[String]) -> bool {
+        let brokers = definition::plain::<UserSettings>(self, user).map_or(&[][..], |it| &it.brokers);
+        let is_its_site = |site: &str| site == user || brokers.iter().any(|it| it == site || it == "*");
+        let Some(person) = self.person(user) else { return false };
+        let (old, new): (Vec<_>, Vec<_>) =
+            self.access.entries.of(person).partition(|(_, name, _)| former.iter().any(|it| it == name));
+        let hears =
+            |entry: &AuthoritySettings| entry.queue.is_empty() && entry.allow.contains(&Right::Receive);
+
+        old.iter().any(|(.., entry)| hears(entry))
+            && !new.iter().any(|(.., entry)| hears(entry))
+            && self.joins.values().any(|join| join.interested.as_deref().is_some_and(is_its_site))
     }
 
     /// Refuses a new user while an entry for an earlier one can't be changed at run time.
     pub(crate) fn check_former_grants(&self, user: &str) -> Result<(), Refusal> {
-        let entries = self.former_grants(user);
-        entries.iter().try_for_each(|entry| definition::check_changeable(self, Noun::Authority, entry))
+        self.former_grants(user)
+            .try_for_each(|entry| definition::check_changeable(self, Noun::Authority, entry))
     }
 }
 
@@ -93,36 +113,45 @@ impl Storage {
         let definition = AuthoritySettings { who, allow, ..AuthoritySettings::default() }.wrap();
         self.record(Record::Defined { name, definition, made_by: MadeBy::Operator }, true);
     }
-}
 
-impl Broker {
-    /// Revokes the permissions of earlier users with the name of one that an operator has created.
-    pub(crate) fn revoke_former_grants(&mut self, user: &str) {
-        let entries = self.storage.state.former_grants(user);
-        for entry in &entries {
-            self.storage.revoke(entry, user);
-        }
-        if !entries.is_empty() {
-            self.review_consumers();
+    /// Leaves their entries to the `returned` principals, and to the users of a file that has both user and entry.
+    pub(super) fn restore_former_grants(&mut self, users: &BTreeMap<String, String>, returned: &[String]) {
+        for (entry, former) in self.state.facts.former_grants.clone() {
+            let is_in_file = removed_user(&former).is_some_and(|user| users.contains_key(user))
+                && definition::said(&self.state, Noun::Authority, &entry).is_some();
+            if is_in_file || returned.contains(&former) {
+                self.unmark_former_grant(&entry);
+            }
         }
     }
 
-    /// The same for the users of a file. The `returned` principals keep their entries, and so does a file that has both user and entry.
-    pub(super) fn settle_former_grants(&mut self, users: &BTreeMap<String, String>, returned: &[String]) {
-        let mut has_revoked = false;
-        for (entry, former) in self.storage.state.facts.former_grants.clone() {
-            let Some(user) = removed_user(&former).filter(|user| users.contains_key(*user)) else { continue };
-            if returned.contains(&former)
-                || definition::said(&self.storage.state, Noun::Authority, &entry).is_some()
-            {
-                self.storage.unmark_former_grant(&entry);
-            } else {
-                self.storage.revoke(&entry, user);
-                has_revoked = true;
+    /// Revokes the marked entries whose names have a new user, and notes the sites that have to wait for that.
+    pub(super) fn review_former_grants(&mut self) {
+        let state = &self.state;
+        let mut heirs: BTreeMap<String, Vec<String>> = BTreeMap::new();
+        for (entry, former) in &state.facts.former_grants {
+            // A user of the file has its identity before it can log in.
+            let exists = |user: &&str| {
+                state.local_groups(user).is_some() || state.facts.identities.contains_key(*user)
+            };
+            if let Some(user) = removed_user(former).filter(exists) {
+                heirs.entry(user.to_owned()).or_default().push(entry.clone());
             }
         }
-        if has_revoked {
-            self.review_consumers();
+        let mut waiting = BTreeSet::new();
+        for (user, entries) in heirs {
+            if !self.state.must_wait(&user, &entries) {
+                entries.iter().for_each(|entry| self.revoke(entry, &user));
+                continue;
+            }
+            if !self.state.access.waiting_sites.contains(&user) {
+                tracing::warn!(user, "{WAITING_SITE}");
+            }
+            waiting.insert(user);
+        }
+        if self.state.access.waiting_sites != waiting {
+            self.state.access.waiting_sites = waiting;
+            self.state.runtime.definitions_changed += 1;
         }
     }
 }

@@ -50,7 +50,8 @@ use postroad_resolver::{
 };
 use postroad_store::checkpoint::Sink;
 use postroad_topics::below;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::LazyLock;
 
 /// Users with their groups, and what entries say of them.
 #[derive(Debug, Default)]
@@ -62,6 +63,8 @@ pub(crate) struct Access {
     company: company::CompanyUsers,
     /// The user of another broker whose request is being carried out.
     remote: Option<remote::RemoteUser>,
+    /// The new users of sites that have no permission yet, although entries of a deleted user still name them (USR-7).
+    waiting_sites: BTreeSet<String>,
     /// The temporary queues that users may answer to.
     requests: replies::Requests,
     /// What users with limits have used up.
@@ -77,6 +80,9 @@ impl Access {
         self.requests.visit(sink);
     }
 }
+
+/// The entries of a user to whom none applies.
+static NO_ENTRIES: LazyLock<Entries> = LazyLock::new(Entries::default);
 
 /// Entries that are looked through for what they say of the topics of one subscription.
 const MANY_ENTRIES: usize = 1_000;
@@ -289,7 +295,7 @@ impl State {
     /// Whether entries let a user connect as a broker; `None` if they say nothing. A company user never may.
     pub(crate) fn may_link(&self, user: &str) -> Option<bool> {
         self.access.people.as_ref()?;
-        if self.is_company_user(user) {
+        if self.is_company_user(user) || self.access.waiting_sites.contains(user) {
             return Some(false);
         }
         let Verdict { allowed, entry } = self.verdict(user, Right::Link, &Subject::Broker);
@@ -313,8 +319,9 @@ impl State {
         if let Some(remote) = self.remote_user(principal) {
             return Some(remote.policy(self));
         }
+        let is_waiting = self.access.waiting_sites.contains(principal);
         Some(Policy {
-            entries: &self.access.entries,
+            entries: if is_waiting { &NO_ENTRIES } else { &self.access.entries },
             catalog: self,
             person: self.person(principal)?,
             home: None,
@@ -756,6 +763,7 @@ impl Broker {
     /// Users, groups or entries have changed: consumers that lost their right are closed, links follow, and whoever may not
     /// connect any more is disconnected.
     pub(crate) fn review_consumers(&mut self) {
+        self.storage.review_former_grants();
         let mut refused = Vec::new();
         for (&conn, state) in &self.clients.conns {
             // Neighbours have a right of their own.

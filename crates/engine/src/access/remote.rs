@@ -4,8 +4,8 @@
 
 use crate::admin::{Origin, Response};
 use crate::state::State;
-use postroad_access::{ADMIN, Entries, Grants, ON_DESTINATIONS, Person, Policy};
-use std::sync::{Arc, LazyLock};
+use postroad_access::{ADMIN, Grants, ON_DESTINATIONS, Person, Policy};
+use std::sync::Arc;
 
 /// The user whose request is being carried out.
 #[derive(Debug)]
@@ -23,9 +23,8 @@ impl RemoteUser {
     }
 
     pub(super) fn policy<'a>(&'a self, state: &'a State) -> Policy<'a, State> {
-        static NONE: LazyLock<Entries> = LazyLock::new(Entries::default);
         let person = self.person();
-        let entries = if person.is_admin() { &NONE } else { &state.access.entries };
+        let entries = if person.is_admin() { &super::NO_ENTRIES } else { &state.access.entries };
         Policy { entries, catalog: state, person, home: Some(&self.home) }
     }
 }

@@ -92,7 +92,7 @@ impl Broker {
         if users.len() > known.len() {
             self.storage.record_fact(Fact::FileUsers(users.into_iter().cloned().collect()));
         }
-        self.settle_former_grants(&verifiers, returned);
+        self.storage.restore_former_grants(&verifiers, returned);
         for (user, verifier) in verifiers {
             self.set_identity(&user, Some(UserIdentity { verifier, disowned: BTreeMap::new() }));
             self.storage.work.end_long_step();
@@ -101,6 +101,7 @@ impl Broker {
             self.reinstate(principal);
             self.storage.work.end_long_step();
         }
+        self.storage.review_former_grants();
         let state = &self.storage.state;
         let owners: BTreeSet<String> = state.removed_users().into_iter().map(|it| it.principal).collect();
         let unused =
@@ -186,6 +187,9 @@ impl State {
     pub(crate) fn user_warning(&self, noun: Noun, name: &str, created: bool) -> Option<String> {
         if noun == Noun::User && !self.knows_users() {
             return Some("authentication is disabled: to enable it, set mode = \"secure\" under [security] in the configuration file".to_owned());
+        }
+        if noun == Noun::User && self.access.waiting_sites.contains(name) {
+            return Some(super::former_grants::WAITING_SITE.to_owned());
         }
         if noun != Noun::User || !created {
             return None;

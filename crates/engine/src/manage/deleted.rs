@@ -36,6 +36,10 @@ pub(super) fn delete(broker: &mut Broker, key: StoreKey, joins: Vec<JoinKey>) {
     if is_kept {
         kept_readers::keep(broker, key, &joins);
     }
+    let store = &broker.storage.state.stores[key];
+    if let Some(channel) = (!store.is_queue()).then(|| store.name.clone()) {
+        broker.storage.keep_denied_topics(&channel);
+    }
     joins.into_iter().for_each(|join| broker.end_join(join));
     if !is_kept {
         return broker.delete_store_now(key);

@@ -66,9 +66,8 @@ pub(super) fn define(
             let is_user = matches!(other, Definition::User(_));
             let created = definitions::define(&mut broker.storage, name, other, made_by)?;
             // A new user has no connections yet, and devices get theirs by the thousand.
-            if is_user && created {
-                broker.revoke_former_grants(name);
-            } else if is_about_rights {
+            let is_fresh = is_user && created && broker.state().former_grants(name).next().is_none();
+            if is_about_rights && !is_fresh {
                 broker.review_consumers();
             }
             Ok(created)

@@ -4,9 +4,8 @@ use super::Report;
 use crate::access::Subject;
 use crate::channel::named_object::Object;
 use crate::definition;
-use crate::federation;
 use crate::state::State;
-use postroad_model::definition::{AuthoritySettings, Noun, Plain, Right, UserSettings};
+use postroad_model::definition::{AuthoritySettings, LinkSettings, Noun, Plain, Right, UserSettings};
 use std::collections::BTreeSet;
 
 impl Report {
@@ -42,8 +41,13 @@ impl Report {
             self.add("deny-without-definition", Noun::Authority, name, effect);
         }
         // External users and the peers that this broker calls have no definition.
-        let is_peer =
-            |user| federation::filtered_links(state).any(|it| it.name == user || it.peer == Some(user));
+        let is_peer = |user: &str| {
+            let mut links = state
+                .definitions
+                .iter()
+                .filter_map(|((_, name), it)| Some((name, LinkSettings::unwrap(&it.definition)?)));
+            links.any(|(name, link)| name == user || link.to == user)
+        };
         if let Some(user) = entry.who.strip_prefix("user:")
             && !entry.allow.is_empty()
             && !user.contains(':')
