@@ -329,3 +329,13 @@ def test_an_export_has_no_secret_of_a_url(make_broker, monkeypatch):
     assert broker.start().api.must("GET", "links", "l")["address"] == addresses
     assert broker.api.must("GET", "config", "export")["text"] == exported
     proves("CFG-4")
+
+
+def test_the_command_line_prints_no_token_of_a_url(make_broker):
+    broker = make_broker('[[link]]\nname = "l"\nenabled = false\naddress = ["ws://127.0.0.1:1/m?token=s3cr3t"]\n')
+    broker.config.write_text(broker.config.read_text().replace("s3cr3t", "s3cr3t2"))
+    commands = [["config", "diff"], ["config", "reload"], ["link", "alter", "l", "--address", "ws://127.0.0.1:1/m?token=s3cr3t3"]]
+    for command in [*commands, ["status", "--url", f"http://127.0.0.1:{broker.http_port}/?token=s3cr3t"]]:
+        done = broker.cli(*command)
+        assert "?" in done.stdout + done.stderr and "s3cr3t" not in done.stdout + done.stderr
+    proves("AU-25")

@@ -424,7 +424,7 @@ def test_a_shared_subscription_stays_with_those_who_may_have_all_of_it(site, den
 
 
 def test_an_entry_without_its_topic_object_is_warned_of(site):
-    assert "no effect" in site.let("hr", topic="Sport/hr", who="anyone", deny=["receive"])["warnings"][0]
+    assert "no effect" in site.let("hr", topic="Sport/hr", who="anyone", allow=["receive"])["warnings"][0]
 
 
 def test_a_template_needs_a_right(site):

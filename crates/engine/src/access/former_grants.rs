@@ -128,6 +128,10 @@ impl Storage {
     /// Revokes the marked entries whose names have a new user, and notes the sites that have to wait for that.
     pub(super) fn review_former_grants(&mut self) {
         let state = &self.state;
+        // A start applies definitions before it knows the users.
+        if !state.knows_users() {
+            return;
+        }
         let mut heirs: BTreeMap<String, Vec<String>> = BTreeMap::new();
         for (entry, former) in &state.facts.former_grants {
             // A user of the file has its identity before it can log in.

@@ -191,8 +191,9 @@ struct Place {
 impl Place {
     fn parse(url: &str) -> Outcome<Self> {
         let bad = |why: &str| {
-            // A password may stand before the last `@`.
+            // A password may stand before the last `@`, and a token behind `?`.
             let url = url.rsplit_once('@').map_or_else(|| url.to_owned(), |(_, rest)| format!("…@{rest}"));
+            let url = url.split_once('?').map_or_else(|| url.clone(), |(server, _)| format!("{server}?…"));
             Failure::usage(format!("'{url}' is not a valid broker URL: {why}"))
                 .with_advice("use --url http://HOST:PORT, or set POSTROAD_URL")
         };

@@ -60,13 +60,16 @@ enum Verb {
 const DIFFERENCE: &[Column<Difference>] = &[
     ("THING|OBJECT", |d| thing(d.noun, &d.name)),
     ("SETTING", |d| cell(&d.setting)),
-    ("FILE", |d| cell(&d.file)),
+    ("FILE", |d| print::masked(&d.file)),
     ("LINE", |d| cell(&d.line)),
-    ("RUNS|RUNNING", |d| cell(&d.runs)),
+    ("RUNS|RUNNING", |d| print::masked(&d.runs)),
 ];
 
-const SETTING: &[Column<Change>] =
-    &[("SETTING", |c| cell(&c.setting)), ("FILE", |c| cell(&c.to)), ("RUNS|RUNNING", |c| cell(&c.from))];
+const SETTING: &[Column<Change>] = &[
+    ("SETTING", |c| cell(&c.setting)),
+    ("FILE", |c| print::masked(&c.to)),
+    ("RUNS|RUNNING", |c| print::masked(&c.from)),
+];
 
 fn thing(noun: Noun, name: &str) -> String {
     format!("{} {}", cell(&noun), print::harmless(name))
@@ -238,7 +241,8 @@ fn print_reload(reload: &Reload, is_plan: bool, is_sync: bool) -> Outcome {
         .iter()
         .map(|Changed { thing: it, change }| (format!("{}: ", thing(it.noun, &it.name)), change));
     for (owner, change) in of_things.chain(settings.iter().map(|change| (String::new(), change))) {
-        let (setting, from, to) = (cell(&change.setting), cell(&change.from), cell(&change.to));
+        let (setting, from, to) =
+            (cell(&change.setting), print::masked(&change.from), print::masked(&change.to));
         print::line(&format!("{owner}{setting} {is} {to}, from the file; it {was} {from}"))?;
     }
     if !discards.is_empty() {

@@ -32,7 +32,7 @@ pub(crate) fn note(text: &str) {
 /// Writes to standard error what the configuration file says of settings that were changed just now.
 pub(crate) fn file_says(resource: &Remarks, changed: &Members) {
     for Difference { setting, file, runs, line, .. } in &resource.differs {
-        let (setting, file, runs) = (cell(setting), shown(file), shown(runs));
+        let (setting, file, runs) = (cell(setting), masked(file), masked(runs));
         if changed.contains_key(&setting) {
             let line = line.map_or_else(String::new, |line| format!(" (line {line})"));
             eprintln!(
@@ -201,6 +201,11 @@ pub(crate) fn shown(value: &Value) -> String {
         Value::Array(items) => items.iter().map(shown).collect::<Vec<_>>().join(", "),
         other => harmless(&other.to_string()),
     }
+}
+
+/// The value of a setting without the secrets of its URLs, for output that ends up in the logs of deployments.
+pub(crate) fn masked(value: &impl Serialize) -> String {
+    postroad_model::url::mask_urls(&cell(value)).into_owned()
 }
 
 /// A member of a view as people read it.
