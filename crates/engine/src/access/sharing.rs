@@ -90,7 +90,7 @@ impl State {
 }
 
 impl Broker {
-    /// A subscription gets the permissions of the credentials that resume it. One to a channel belongs to the first user who opens it.
+    /// A subscription gets the permissions of the credentials that resume it. One to a channel belongs to the user who opens it first.
     pub(crate) fn rebind(&mut self, key: ObjectKey, conn: ConnId) {
         let (state, principal) = (&self.storage.state, self.user_of(conn));
         let is_unowned =

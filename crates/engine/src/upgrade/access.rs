@@ -16,7 +16,7 @@ impl Report {
         let is_unowned =
             |it: &&Object| it.takes_subscriber() && !state.facts.subscribers.contains_key(&it.key);
         for object in state.objects.values().map(|it| &**it).filter(is_unowned) {
-            let effect = "it will belong to the first user who resumes it".to_owned();
+            let effect = "it will belong to the next user who resumes it".to_owned();
             report.add("subscription-owner", Noun::Subscription, &object.name, effect);
         }
         let mut users: BTreeSet<&str> = people.keys().map(String::as_str).collect();
