@@ -48,6 +48,7 @@ pub fn check_upgrade(folder: &Path, config: Option<&Config>) -> Result<UpgradeRe
     let refused = config.map(|config| super::define::rehearse(&mut engine, config, now).refused);
     let mut migration = engine.migrate(config.is_some_and(has_activemq_dialect));
     migration.extend(super::invited_links::affected(&mut engine, folder, now));
+    migration.extend(engine.access_changes());
     let mut stopped = engine.stopped_definitions();
     stopped.extend(refused.into_iter().flatten().map(|it| StoppedView {
         noun: it.thing.noun.as_str().to_owned(),
