@@ -65,7 +65,7 @@ mod witness;
 mod writer;
 
 pub use batch_writer::BatchWriter;
-pub use disk::{Disk, DiskFile, FileDisk, FileLock, Identity, MemDisk, MemFault};
+pub use disk::{Disk, DiskCapacity, DiskFile, FileDisk, FileLock, Identity, MemDisk, MemFault};
 pub use erase::{erase, erasure_note, forget_erasure, journal_bytes};
 pub use error::{AppendError, Damage, Error, Flaw, FreeError, Operation};
 pub use ids::{Appended, Checkpoint, JournalId, Label, Location, LogId, Lsn, SegmentNumber};

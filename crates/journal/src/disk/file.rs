@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use super::direct::{AlignedMemory, DirectWriter, open_direct, write_blocks};
-use super::{Disk, DiskFile, FileLock, Identity, LOCK};
+use super::{Disk, DiskCapacity, DiskFile, FileLock, Identity, LOCK};
 use crate::control::CONTROL;
 use crate::segment::file_number;
 use crate::witness::WITNESS;
@@ -98,7 +98,7 @@ impl FileDisk {
             system => system?,
         };
         let kind = i128::from(system.f_type) & i128::from(u32::MAX);
-        let free = system.f_bavail.saturating_mul(system.f_bsize.try_into().unwrap_or(0));
+        let free = DiskCapacity::of(&self.folder)?.free;
         Ok(Some(FileSystem { free, copies_on_write: COPY_ON_WRITE.map(i128::from).contains(&kind) }))
     }
 

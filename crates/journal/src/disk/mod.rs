@@ -1,5 +1,6 @@
 //! The files under a journal, as a trait, so that a simulator can replace them.
 
+mod capacity;
 mod direct;
 mod file;
 mod mem;
@@ -8,6 +9,7 @@ use std::fmt;
 use std::io::{self, IoSlice};
 use std::sync::Arc;
 
+pub use capacity::DiskCapacity;
 pub(crate) use direct::BLOCK;
 pub use file::FileDisk;
 pub use mem::{MemDisk, MemFault};

@@ -4,6 +4,7 @@
 use crate::http::AdminHandle;
 use postroad_api::ask;
 use postroad_config::{Config, SecurityMode};
+use postroad_journal::DiskCapacity;
 use std::time::Duration;
 
 /// Bytes that are kept unless `admin_disk` says otherwise, but no more than one of so many parts of the disk.
@@ -21,15 +22,13 @@ pub(crate) fn watch(config: &Config, engine: AdminHandle) -> impl Future<Output 
             return;
         }
         loop {
-            let disk = match rustix::fs::statvfs(&folder) {
+            let DiskCapacity { total, free } = match DiskCapacity::of(&folder) {
                 Ok(disk) => disk,
                 Err(error) => {
                     return tracing::warn!(%error, "failed to read the free disk space: no space is reserved for administrators");
                 }
             };
-            let [all, free] =
-                [disk.f_blocks, disk.f_bavail].map(|blocks| blocks.saturating_mul(disk.f_frsize));
-            let kept = setting.unwrap_or(KEPT.0.min(all / KEPT.1));
+            let kept = setting.unwrap_or(KEPT.0.min(total / KEPT.1));
             let is_low = free < kept;
             if std::mem::replace(&mut was_low, is_low) != is_low {
                 match is_low {

@@ -2,6 +2,7 @@
 
 use postroad_api::MachineView;
 use postroad_config::Config;
+use postroad_journal::DiskCapacity;
 use std::fs::read_to_string;
 use std::path::{Path, PathBuf};
 
@@ -24,14 +25,12 @@ impl Machine {
 
     /// The present figures.
     pub(crate) fn measure(&self) -> MachineView {
-        let disk = rustix::fs::statvfs(&self.folder).ok();
-        let bytes = disk
-            .map(|disk| [disk.f_blocks, disk.f_bavail].map(|blocks| blocks.saturating_mul(disk.f_frsize)));
+        let disk = DiskCapacity::of(&self.folder).ok();
         // The alarm must come before users are refused for the administrators' sake.
-        let usual = DISK_LOW.0.min(bytes.map_or(0, |[all, _]| all / DISK_LOW.1)).max(2 * self.admin_disk);
+        let usual = DISK_LOW.0.min(disk.map_or(0, |disk| disk.total / DISK_LOW.1)).max(2 * self.admin_disk);
         MachineView {
-            disk_bytes: bytes.map(|[all, _]| all),
-            disk_free_bytes: bytes.map(|[_, free]| free),
+            disk_bytes: disk.map(|disk| disk.total),
+            disk_free_bytes: disk.map(|disk| disk.free),
             disk_low_bytes: self.warn_below.unwrap_or(usual),
             memory_bytes: resident(),
             memory_limit_bytes: memory_limit(),
