@@ -105,6 +105,16 @@ pub trait ProtocolAdapter: std::fmt::Debug + Send {
     /// The peer lives, although there is no input.
     fn note_life(&mut self, now_ms: u64);
 
+    /// Whether the peer may be silent while a message to it is on the line, so that [`Self::note_upload`] must be called.
+    fn watches_uploads(&self) -> bool {
+        false
+    }
+
+    /// The peer's host is still receiving earlier output. That is a sign of life, and the peer can't have answered yet.
+    fn note_upload(&mut self, now_ms: u64) {
+        self.note_life(now_ms);
+    }
+
     /// The heartbeat timeout of a client that has connected: the milliseconds of silence after which it is disconnected.
     /// `None` if it has no heartbeats.
     fn heartbeat_timeout_ms(&self) -> Option<u64> {

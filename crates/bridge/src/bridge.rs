@@ -43,7 +43,7 @@ pub(crate) struct Context {
     pub(crate) counters: BridgeCounters,
     /// The latest time that it was told.
     pub(crate) now: u64,
-    /// When output last waited for the socket. The server cannot answer what it has not received.
+    /// When output was last seen crossing the line. The server cannot answer what it has not received.
     pub(crate) writing_at: u64,
     status: SharedStatus,
     attaches: u32,
@@ -54,6 +54,11 @@ impl Context {
     pub(crate) fn new_link(&mut self, flow: usize) -> LinkNo {
         self.attaches = self.attaches.wrapping_add(1);
         LinkNo(self.attaches << FLOW_BITS | u32::try_from(flow).unwrap_or_default())
+    }
+
+    /// The time until which an answer is not overdue, because its request may still be waiting behind an upload.
+    pub(crate) fn upload_grace(&self) -> Option<u64> {
+        Some(self.writing_at + u64::from(self.setup.settings.dead)).filter(|end| *end > self.now)
     }
 
     pub(crate) fn ask(&mut self, request: BridgeRequest) {
@@ -446,9 +451,7 @@ impl ProtocolAdapter for Bridge {
         self.report();
         commands.append(&mut self.cx.commands);
         // Each flow bounds its own bytes, so that one which is stuck holds up no other.
-        if out.has_remaining() {
-            self.cx.writing_at = self.cx.now;
-        } else {
+        if !out.has_remaining() {
             self.outgoing.polled(0);
             commands.extend(
                 self.outgoing.take_written().map(|bytes| Command::Written { conn: self.cx.conn, bytes }),
@@ -463,6 +466,15 @@ impl ProtocolAdapter for Bridge {
 
     fn note_life(&mut self, now_ms: u64) {
         self.cx.wire.note_life(now_ms);
+    }
+
+    fn watches_uploads(&self) -> bool {
+        true
+    }
+
+    fn note_upload(&mut self, now_ms: u64) {
+        self.cx.writing_at = now_ms;
+        self.note_life(now_ms);
     }
 
     fn next_deadline(&self) -> Option<u64> {

@@ -145,6 +145,9 @@ impl Inflow {
                 self.far = answered_by;
                 cx.wire.attach(self.flow, self.position);
             }
+            (End::Up, End::Asked(_)) if is_due && let Some(end) = cx.upload_grace() => {
+                self.far = End::Asked(Timer::At(end));
+            }
             (End::Up, End::Asked(_)) if is_due => {
                 cx.wire.detach(self.flow);
                 self.detached("timed out waiting for the server's attach response".into(), cx);

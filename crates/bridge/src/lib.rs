@@ -8,7 +8,7 @@
 //! - `outflow`, `inflow`: one rule that sends, and one that fetches;
 //! - `wire`: the trait of a protocol in the client's role; `amqp`, `mqtt`: the two protocols;
 //! - `setup`: settings, and the status that outlasts a connection; `timer`: delays and rate limits;
-//! - `triage`: tells a bad message from a busy server.
+//! - `triage`: tells a bad message from a busy server; `budget`: bounds the cost of retries.
 //!
 //! **What it must never know.** Sockets, threads, the time, or when to connect again. It keeps no truth: the engine and the server
 //! have every message that is not confirmed.
@@ -16,6 +16,7 @@
 mod addressed;
 mod amqp;
 mod bridge;
+mod budget;
 mod inflow;
 mod mqtt;
 mod outflow;

@@ -2,6 +2,7 @@
 //! `triage`). Then the rule gives its messages back to the engine, and begins anew a little later.
 
 use crate::bridge::{Context, FLOW_BYTES, TICK_MS};
+use crate::budget::{Attempt, RetryBudget};
 use crate::setup::FlowStatus;
 use crate::timer::{Pacer, Timer};
 use crate::triage::Triage;
@@ -23,6 +24,8 @@ const IDLE_PAUSE_MS: u64 = 5_000;
 const READ_AHEAD: usize = 16;
 /// The reason when outcomes are overdue.
 pub(crate) const UNANSWERED: &str = "the server is not confirming messages";
+/// The reason while the budget for retries is spent.
+const PAUSED: &str = "retries are paused to save traffic: stop and start the bridge to retry at once";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Phase {
@@ -49,6 +52,8 @@ struct Sent {
     event: EventId,
     weight: usize,
     at: u64,
+    /// It was sent before.
+    is_repeated: bool,
 }
 
 /// The state of one rule that sends.
@@ -83,6 +88,9 @@ pub(crate) struct Outflow {
     /// Links and connections that ended with messages under way, since the rule was last idle.
     losses: u32,
     triage: Triage,
+    budget: RetryBudget,
+    /// The latest message that has its outcome. The server has received all before it.
+    last_answered: Option<Ticket>,
     /// When the round ends although messages flow. It is set while the consumer holds suspects.
     round_end: Option<Timer>,
     /// Since when nothing was delivered, sent or answered.
@@ -116,6 +124,8 @@ impl Outflow {
             rejected: 0,
             losses: status.losses,
             triage,
+            budget: status.budget,
+            last_answered: None,
             round_end: None,
             quiet_since: None,
             progress_at: 0,
@@ -137,6 +147,7 @@ impl Outflow {
     pub(crate) fn save(&mut self, status: &mut FlowStatus) {
         status.triage = std::mem::take(&mut self.triage);
         status.losses = self.losses;
+        status.budget = self.budget;
     }
 
     fn is_idle(&self) -> bool {
@@ -164,6 +175,13 @@ impl Outflow {
         };
         match self.phase {
             Phase::Down(_) if self.triage.is_spent => self.end_round(false, cx),
+            Phase::Down(_) if let Some(end) = self.budget.stop_end(now) => {
+                self.phase = Phase::Down(Timer::At(end));
+                self.stall = PAUSED;
+            }
+            Phase::Attaching(_) if is_due && let Some(end) = cx.upload_grace() => {
+                self.phase = Phase::Attaching(Timer::At(end));
+            }
             Phase::Down(_) if is_due => {
                 self.phase = Phase::Attaching(Timer::At(now + u64::from(cx.setup.settings.dead)));
                 cx.wire.attach(self.flow, None);
@@ -182,6 +200,7 @@ impl Outflow {
                     self.triage.end_round(true);
                     self.triage.fruitless = 0;
                     self.losses = 0;
+                    self.budget = RetryBudget::default();
                 }
                 self.failures = 0;
                 self.fault.clear();
@@ -192,16 +211,17 @@ impl Outflow {
 
     /// Counts all messages under way as failed if the oldest is overdue. True if so: they must be sent again on a new link.
     pub(crate) fn expire_unanswered(&mut self, cx: &mut Context) -> bool {
-        let Some(oldest) = self.in_flight.values().next() else { return false };
+        let Some((&first, oldest)) = self.in_flight.first_key_value() else { return false };
         // A slow server gets more time with each round that brings nothing.
         let patience = u64::from(cx.setup.settings.dead) << self.triage.fruitless.saturating_sub(1).min(4);
-        if cx.now < oldest.at.max(self.progress_at).max(cx.writing_at) + patience {
+        let on_line_at = if self.last_answered > Some(first) { 0 } else { cx.writing_at };
+        if cx.now < oldest.at.max(self.progress_at).max(on_line_at) + patience {
             return false;
         }
         // The first time, they go first again, which keeps their order.
         self.triage.is_spent |= self.triage.failure_of(oldest.event).is_none();
         for (tag, sent) in self.in_flight.clone() {
-            self.refused(tag, sent.event, Failure::Unanswered, UNANSWERED.into(), cx);
+            self.refused(tag, sent, Failure::Unanswered, UNANSWERED.into(), cx);
         }
         self.restart(0, cx);
         true
@@ -244,7 +264,7 @@ impl Outflow {
             && self.given() < if is_alone { 1 } else { self.window }
             && let Some(next) = self.held.front()
         {
-            if self.triage.skips(next.tag, next.event) {
+            if self.triage.skips(next.tag, next.event, self.budget.pause_end(cx.now).is_some()) {
                 self.bytes -= next.weight();
                 self.round_end = Some(round_timer(cx));
                 has_skipped = true;
@@ -253,11 +273,12 @@ impl Outflow {
                 && cx.wire.send(self.flow, next, self.is_queue)
             {
                 self.pacer.count(cx.now);
-                cx.counters.repeated_total += u64::from(next.delivery_count > 0);
+                let is_repeated = next.delivery_count > 0;
+                cx.counters.repeated_total += u64::from(is_repeated);
                 // The clock is read once a tick, so the real time may be that much later.
                 self.in_flight.insert(
                     next.tag,
-                    Sent { event: next.event, weight: next.weight(), at: cx.now + TICK_MS },
+                    Sent { event: next.event, weight: next.weight(), at: cx.now + TICK_MS, is_repeated },
                 );
             } else {
                 break;
@@ -312,7 +333,8 @@ impl Outflow {
     /// A message has its result.
     pub(crate) fn answered(&mut self, tag: Ticket, outcome: Outcome, cx: &mut Context) {
         // The flow has begun anew since.
-        let Some(Sent { event, weight, .. }) = self.in_flight.remove(&tag) else { return };
+        let Some(sent @ Sent { event, weight, .. }) = self.in_flight.remove(&tag) else { return };
+        self.last_answered = self.last_answered.max(Some(tag));
         if self.in_flight.keys().next().is_none_or(|oldest| *oldest > tag) {
             self.progress_at = cx.now;
         }
@@ -322,6 +344,7 @@ impl Outflow {
                 cx.counters.forwarded_total += 1;
                 self.accept(tag, cx);
                 self.triage.accepted(tag, event);
+                self.budget = RetryBudget::default();
                 self.window = self.window.saturating_add(1);
                 (self.failures, self.rejected) = (0, 0);
                 if self.round_end.is_none() {
@@ -344,14 +367,15 @@ impl Outflow {
             Outcome::Failed(Failure::Invalid, reason) if self.rejected < MOST_REJECTED => {
                 self.dead_letter(tag, event, &reason, cx);
             }
-            Outcome::Failed(failure, reason) => self.refused(tag, event, failure, reason, cx),
+            Outcome::Failed(failure, reason) => self.refused(tag, sent, failure, reason, cx),
         }
         if self.triage.is_spent {
             self.phase = Phase::Draining;
         }
     }
 
-    fn refused(&mut self, tag: u64, event: EventId, failure: Failure, reason: String, cx: &mut Context) {
+    fn refused(&mut self, tag: u64, sent: Sent, failure: Failure, mut reason: String, cx: &mut Context) {
+        let event = sent.event;
         let earlier = self.triage.failure_of(event);
         let is_invalid =
             failure == Failure::Invalid && earlier == Some(failure) && self.rejected < MOST_REJECTED;
@@ -359,6 +383,15 @@ impl Outflow {
             return self.dead_letter(tag, event, &reason, cx);
         }
         self.window = 1;
+        self.budget.charge(
+            if earlier.is_some() { Attempt::Suspect } else { Attempt::First },
+            sent.weight,
+            cx.now,
+        );
+        self.triage.is_spent |= self.budget.stop_end(cx.now).is_some();
+        if self.budget.pause_end(cx.now).is_some() {
+            reason = format!("{reason}; {PAUSED}");
+        }
         // The round's time starts behind the retries, so that other messages get their share of it.
         if earlier.is_some() || self.round_end.is_none() {
             self.round_end = Some(round_timer(cx));
@@ -380,20 +413,24 @@ impl Outflow {
 
     /// The server has ended the flow or the connection. True if that counts as the refusal of a message: the only one under way.
     pub(crate) fn blame(&mut self, loss: &Loss, cx: &mut Context) -> bool {
-        let (Some(failure), Some((&tag, &sent))) = (loss.failure, self.in_flight.first_key_value()) else {
-            return false;
-        };
-        self.losses = self.losses.saturating_add(1);
-        self.window = 1;
-        if self.given() > 1 {
-            return false;
+        let Some((&tag, &sent)) = self.in_flight.first_key_value() else { return false };
+        if let Some(failure) = loss.failure {
+            self.losses = self.losses.saturating_add(1);
+            self.window = 1;
+            // After a plain outage the message must go first again.
+            let is_first = failure == Failure::Disconnected && self.losses == 1;
+            if self.given() == 1 && !is_first {
+                self.refused(tag, sent, failure, loss.reason.clone(), cx);
+                return true;
+            }
         }
-        // After a plain outage the message must go first again.
-        let is_first = failure == Failure::Disconnected && self.losses == 1;
-        if !is_first {
-            self.refused(tag, sent.event, failure, loss.reason.clone(), cx);
-        }
-        !is_first
+        let bytes = self.in_flight.values().map(|sent| sent.weight).sum();
+        self.budget.charge(
+            if sent.is_repeated { Attempt::Interrupted } else { Attempt::First },
+            bytes,
+            cx.now,
+        );
+        false
     }
 
     /// The server has refused or ended the flow.
@@ -433,6 +470,7 @@ impl Outflow {
         self.held.clear();
         self.in_flight.clear();
         self.triage.consumer_closed();
+        self.last_answered = None;
         (self.link, self.round_end, self.received, self.limit, self.bytes) = (None, None, 0, 0, 0);
     }
 }

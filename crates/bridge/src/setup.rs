@@ -1,5 +1,6 @@
 //! The facts with which a bridge's connection begins, and the status that it shares with the server's other parts.
 
+use crate::budget::RetryBudget;
 use crate::triage::Triage;
 use postroad_adapter::trail;
 use postroad_amqp::InitiateSasl;
@@ -92,6 +93,8 @@ pub struct FlowStatus {
     pub refused: String,
     /// The evidence about refused messages, between two connections.
     pub(crate) triage: Triage,
+    /// The cost of its failed retries.
+    pub(crate) budget: RetryBudget,
     /// Messages were under way when the last connection ended, so many times in a row.
     pub(crate) losses: u32,
 }

@@ -77,10 +77,15 @@ impl Triage {
     }
 
     /// Whether this round passes over a message. The first suspect is always retried, so that order is kept when the server recovers.
-    pub(crate) fn skips(&mut self, tag: u64, event: EventId) -> bool {
+    /// While retries are paused, only a trial goes on, because that ends.
+    pub(crate) fn skips(&mut self, tag: u64, event: EventId, is_paused: bool) -> bool {
         let Some(mut suspect) = self.suspects.get(&event).copied() else { return false };
         let is_tried = suspect.tried_in == self.round;
-        if !is_tried && (self.streak == 0 || suspect.sweep != self.sweep || self.is_on_trial(&suspect)) {
+        let is_due = match is_paused {
+            true => self.is_on_trial(&suspect) && suspect.strikes < 20,
+            false => self.streak == 0 || suspect.sweep != self.sweep || self.is_on_trial(&suspect),
+        };
+        if !is_tried && is_due {
             return false;
         }
         self.has_skipped |= !is_tried;

@@ -36,6 +36,7 @@ const TCPI_RETRANSMITS: usize = 2;
 const TCPI_PROBES: usize = 3;
 const TCPI_LAST_DATA_RECV: usize = 52;
 const TCPI_LAST_ACK_RECV: usize = 56;
+const TCPI_BYTES_ACKED: usize = 120;
 
 /// The two addresses that identify a TCP connection.
 #[derive(Clone, Copy, Debug)]
@@ -51,6 +52,8 @@ pub struct SendState {
     pub silence: Duration,
     /// Consecutive retransmissions or zero-window probes without a response.
     pub unanswered: u8,
+    /// The bytes that the peer's host has acknowledged since the connection began.
+    pub acknowledged: u64,
 }
 
 impl SendState {
@@ -143,6 +146,7 @@ fn parse(response: &[u8]) -> Result<Option<SendState>> {
     Ok(Some(SendState {
         silence: Duration::from_millis(since_data.min(since_ack).into()),
         unanswered: retransmits.max(probes),
+        acknowledged: u64::from_ne_bytes(field(response, info + TCPI_BYTES_ACKED)?),
     }))
 }
 

@@ -10,7 +10,8 @@ import time
 class Line:
     """A port that forwards every connection to another port."""
 
-    def __init__(self, port, bytes_a_second=None, delay_s=0.0):
+    def __init__(self, port, bytes_a_second=None, delay_s=0.0, buffer=None):
+        """With a small `buffer`, the caller's TCP sees how slow the line is, as on a real one."""
         self.target = port
         self.delay_s = delay_s
         self.width = bytes_a_second
@@ -20,6 +21,9 @@ class Line:
         self.sockets = set()
         self.lock = threading.Lock()
         self.listener = socket.create_server(("127.0.0.1", 0))
+        if buffer:
+            self.listener.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, buffer)
+            self.listener.setsockopt(socket.IPPROTO_TCP, socket.TCP_MAXSEG, 1400)
         self.port = self.listener.getsockname()[1]
         threading.Thread(target=self._accept, daemon=True).start()
 

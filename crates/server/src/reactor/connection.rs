@@ -9,7 +9,7 @@ use crate::cluster::Transport;
 use crate::handoff::Input;
 use crate::handoff::mailbox::{Inbox, mailbox};
 use crate::observe::{Cause, ConnectionRecord};
-use crate::reactor::host_watch::HostWatch;
+use crate::reactor::host_watch::{HostWatch, UploadWatch};
 use crate::reactor::listener::Seat;
 use crate::reactor::scheduler::Burst;
 use crate::reactor::stream::{Movable, Stream};
@@ -149,6 +149,7 @@ pub(crate) struct Connection<S> {
     /// Since when the client has taken nothing of the output, in monotonic milliseconds.
     blocked: Option<u64>,
     host_watch: HostWatch,
+    upload_watch: Option<Box<UploadWatch>>,
     /// The stream's count of bytes when the adapter last heard of them.
     received: u64,
     commands: Vec<Command>,
@@ -301,6 +302,7 @@ impl<S: Stream> Connection<S> {
         reactor.engine.send(Input::Register { conn, effects });
         Self {
             stream,
+            upload_watch: adapter.watches_uploads().then(Box::default),
             adapter,
             conn,
             place: Place::first(&reactor.threads),
@@ -352,7 +354,8 @@ impl<S: Stream> Connection<S> {
             Ok(_) => self.adapter.note_closed(),
             Err(error) => {
                 tracing::debug!(conn = self.conn.0, %error, "connection lost");
-                self.adapter.note_end(&format!("the connection was lost: {error}"));
+                let reason = postroad_tls::reason(&error).unwrap_or_else(|| error.to_string());
+                self.adapter.note_end(&format!("the connection was lost: {reason}"));
             }
         }
         if !is_drained {
@@ -562,10 +565,21 @@ impl<S: Stream> Connection<S> {
     }
 
     /// A peer is not silent while a record or a message of it is coming, however slowly, nor while it is not read.
+    /// Nor is a bridge's server while a message is going to it.
     fn pass_deadline(&mut self) {
         let (now, received) = (self.place.threads.clock.mono(), self.stream.received());
         if std::mem::replace(&mut self.received, received) != received || !self.reads() {
             self.adapter.note_life(now);
+        }
+        if let Some(upload) = &mut self.upload_watch {
+            if self.stream.has_unsent() {
+                upload.note_output();
+            }
+            if upload.has_progressed(now, || self.stream.tcp().and_then(Endpoints::of)) {
+                self.adapter.note_upload(now);
+                // The socket becomes writable only when much of its buffer is free.
+                self.blocked = self.blocked.map(|_| now);
+            }
         }
         let mut closing = Vec::new();
         self.adapter.deadline(now, &mut closing);
@@ -643,6 +657,9 @@ impl<S: Stream> Connection<S> {
                         record.count_sent(written);
                     }
                     self.host_watch.note_output(|| self.place.threads.clock.mono());
+                    if let Some(upload) = &mut self.upload_watch {
+                        upload.note_output();
+                    }
                 }
                 Poll::Pending => {
                     if progress > 0 || self.blocked.is_none() {

@@ -1,4 +1,4 @@
-//! Finds clients whose host has become unreachable while data is sent to them.
+//! Finds clients whose host has become unreachable while data is sent to them, and servers that are still receiving a bridge's data.
 //!
 //! TCP keepalive covers only idle connections, and many STOMP clients use no heartbeats. So some time after a write, a connection
 //! asks the kernel whether the data was acknowledged. An idle connection costs nothing.
@@ -6,7 +6,7 @@
 //! AMQP connections are exempt. They always have heartbeats, and a link's own `dead` must decide, also at a follower, which can't
 //! tell a link from a client.
 
-use postroad_dial::Endpoints;
+use postroad_dial::{Endpoints, SendState};
 use std::io;
 use std::pin::Pin;
 use std::sync::Once;
@@ -72,32 +72,67 @@ impl HostWatch {
     /// # Errors
     /// `TimedOut` if the host is unreachable.
     pub(crate) fn check(&mut self, now: u64, endpoints: Option<Endpoints>) -> io::Result<()> {
-        static WARNING: Once = Once::new();
-        match endpoints.map_or(Ok(None), Endpoints::send_state) {
-            Ok(Some(sending)) if sending.is_unreachable(Duration::from_millis(self.timeout_ms)) => {
+        match send_state(endpoints) {
+            Some(sending) if sending.is_unreachable(Duration::from_millis(self.timeout_ms)) => {
                 return Err(io::Error::new(io::ErrorKind::TimedOut, "the client's host is unreachable"));
             }
-            Ok(Some(sending)) => {
+            Some(sending) => {
                 let left = self.timeout_ms.saturating_sub(milliseconds(sending.silence));
                 self.schedule(now, left.max(self.timeout_ms / 8));
             }
-            Ok(None) => self.state = State::Idle,
-            Err(error) => {
-                WARNING.call_once(|| {
-                    tracing::warn!(
-                        %error,
-                        "failed to read a connection's TCP state, so unreachable clients without heartbeats may stay connected \
-                         longer than idle_timeout: allow the broker AF_NETLINK sockets"
-                    );
-                });
-                self.state = State::Idle;
-            }
+            None => self.state = State::Idle,
         }
         Ok(())
     }
 
     fn schedule(&mut self, now: u64, delay_ms: u64) {
         self.state = State::Due(now.saturating_add(delay_ms.max(SHORTEST_MS)));
+    }
+}
+
+/// `None` if the peer has acknowledged everything, or the kernel does not tell.
+fn send_state(endpoints: Option<Endpoints>) -> Option<SendState> {
+    static WARNING: Once = Once::new();
+    endpoints?.send_state().unwrap_or_else(|error| {
+        WARNING.call_once(|| {
+            tracing::warn!(
+                %error,
+                "failed to read a connection's TCP state, so unreachable clients without heartbeats may stay connected \
+                 longer than idle_timeout, and a bridge's slow upload may time out: allow the broker AF_NETLINK sockets"
+            );
+        });
+        None
+    })
+}
+
+/// The progress of a connection's output on a slow line.
+#[derive(Debug, Default)]
+pub(crate) struct UploadWatch {
+    /// The bytes that the peer's host had acknowledged at the last progress.
+    acknowledged: u64,
+    /// The earliest time of the next check; `None` while nothing is on its way.
+    due: Option<u64>,
+}
+
+impl UploadWatch {
+    /// Bytes that count as progress. The host of a frozen server still acknowledges heartbeats, which stay below that.
+    const PROGRESS: u64 = 1_024;
+
+    /// Bytes were written, or wait in the stream.
+    pub(crate) fn note_output(&mut self) {
+        self.due.get_or_insert(0);
+    }
+
+    /// Whether the peer's host has taken more of an output that it has not received in full.
+    pub(crate) fn has_progressed(&mut self, now: u64, endpoints: impl FnOnce() -> Option<Endpoints>) -> bool {
+        if !cfg!(target_os = "linux") || self.due.is_none_or(|due| now < due) {
+            return false;
+        }
+        let sending = send_state(endpoints());
+        self.due = sending.map(|_| now.saturating_add(SHORTEST_MS));
+        let further =
+            sending.filter(|it| it.acknowledged >= self.acknowledged.saturating_add(Self::PROGRESS));
+        further.inspect(|it| self.acknowledged = it.acknowledged).is_some()
     }
 }
 
