@@ -6,7 +6,7 @@ import subprocess
 
 import pytest
 
-from harness import eventually
+from harness import Broker, eventually
 from harness.broker import BINARY
 
 
@@ -139,3 +139,9 @@ def test_help_has_examples(arguments):
     answer = subprocess.run([BINARY, *arguments, "--help"], capture_output=True, text=True, timeout=30)
     assert answer.returncode == 0
     assert "postroad" in answer.stdout
+
+
+def test_check_names_the_quotes_around_a_number(tmp_path):
+    (tmp_path / "quoted.toml").write_text('[[queue]]\nname = "q"\ncapacity = "5000"\n')
+    done = Broker(tmp_path).shell("postroad check quoted.toml")
+    assert done.returncode == 1 and all(word in done.stdout + done.stderr for word in ("BAD_CAPACITY", "quotes"))

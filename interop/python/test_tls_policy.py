@@ -208,6 +208,17 @@ def test_check_refuses_what_cannot_work(prepare):
         assert done.returncode != 0 and all(word in done.stdout + done.stderr for word in words), (change, done)
 
 
+@pytest.mark.parametrize("usage, exit_code", [("clientAuth", 0), ("serverAuth", 1)])
+def test_check_refuses_a_certificate_of_a_link_that_is_not_for_clients(tmp_path, usage, exit_code):
+    place = Broker(tmp_path)
+    (tmp_path / "link.toml").write_text(
+        '[[link]]\nname = "hub"\naddress = ["amqps://127.0.0.1:1"]\nauth = { user = "a", certificate = "a.pem", key = "a.key" }\n'
+    )
+    run(place, f"openssl req -x509 -newkey ed25519 -nodes -subj /CN=a -addext extendedKeyUsage={usage} -keyout a.key -out a.pem")
+    done = place.shell("postroad check link.toml")
+    assert (done.returncode, "clientAuth" in done.stdout + done.stderr) == (exit_code, bool(exit_code))
+
+
 def test_the_command_line_reads_an_encrypted_key_and_a_refused_handshake_is_recorded(members, keys):
     leader = members[0]
     leader.queues("q")

@@ -30,6 +30,8 @@ const LOCAL_UNTRUSTED: &str = "the remote end does not trust the local certifica
 const LOCAL_MISSING: &str = "the remote end requires a client certificate";
 const LOCAL_EXPIRED: &str = "the local certificate has expired";
 const LOCAL_REVOKED: &str = "the local certificate is revoked";
+const LOCAL_UNSUITED: &str =
+    "the remote end does not accept the local certificate: its extended key usage must include clientAuth";
 const REMOTE_EXPIRED: &str = "its certificate has expired";
 const REMOTE_REVOKED: &str = "its certificate is revoked";
 
@@ -52,7 +54,9 @@ impl HandshakeFailure {
     pub fn of(reason: &str) -> Self {
         match reason {
             NO_TLS => Self::NoTls,
-            LOCAL_MISSING | LOCAL_UNTRUSTED | LOCAL_EXPIRED | LOCAL_REVOKED => Self::LocalCertificate,
+            LOCAL_MISSING | LOCAL_UNTRUSTED | LOCAL_EXPIRED | LOCAL_REVOKED | LOCAL_UNSUITED => {
+                Self::LocalCertificate
+            }
             REMOTE_EXPIRED | REMOTE_REVOKED => Self::RemoteOutdated,
             _ => Self::Other,
         }
@@ -71,6 +75,7 @@ pub fn reason(error: &io::Error) -> Option<String> {
         Error::AlertReceived(AlertDescription::UnknownCA | AlertDescription::BadCertificate) => {
             LOCAL_UNTRUSTED.to_owned()
         }
+        Error::AlertReceived(AlertDescription::UnsupportedCertificate) => LOCAL_UNSUITED.to_owned(),
         Error::AlertReceived(AlertDescription::CertificateExpired) => LOCAL_EXPIRED.to_owned(),
         Error::AlertReceived(AlertDescription::CertificateRevoked) => LOCAL_REVOKED.to_owned(),
         Error::AlertReceived(AlertDescription::CertificateRequired) => LOCAL_MISSING.to_owned(),

@@ -14,6 +14,8 @@ pub struct Facts {
     pub hosts: Vec<String>,
     /// Its expiry, in milliseconds since 1970.
     pub expires: u64,
+    /// A client may show it: it has no extended key usage, or that includes `clientAuth`.
+    pub is_for_clients: bool,
 }
 
 impl Facts {
@@ -44,7 +46,9 @@ impl Facts {
         let others = certificate.subject_alternative_name().ok().flatten();
         let hosts = others.iter().flat_map(|names| &names.value.general_names).filter_map(host).collect();
         let seconds = u64::try_from(certificate.validity().not_after.timestamp()).unwrap_or_default();
-        Some(Self { name, hosts, expires: seconds.saturating_mul(1_000) })
+        let is_for_clients =
+            certificate.extended_key_usage().ok().flatten().is_none_or(|it| it.value.client_auth);
+        Some(Self { name, hosts, expires: seconds.saturating_mul(1_000), is_for_clients })
     }
 }
 

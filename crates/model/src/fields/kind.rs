@@ -269,6 +269,9 @@ fn out_of_bounds(held: &Value, bounds: Bounds, show: &dyn Fn(u64) -> String, wha
 fn whole(written: &Value, bounds: Bounds) -> Read {
     match whole_number(written) {
         Some(_) => Ok(written.clone()),
+        None if written.as_str().is_some_and(|text| text.parse::<i128>().is_ok()) => {
+            Err(vec![cannot_be(written, "write the number without quotes")])
+        }
         None => Err(vec![cannot_be(written, bounds.advice("a whole number", |bound| bound.to_string()))]),
     }
 }

@@ -171,7 +171,7 @@ fn revoke(certificate: &str, dir: &Path, form: Form) -> Outcome {
 }
 
 fn show(file: &Path, form: Form) -> Outcome {
-    let Facts { name, hosts, expires } = Facts::of_file(file).map_err(failed)?;
+    let Facts { name, hosts, expires, .. } = Facts::of_file(file).map_err(failed)?;
     let fields =
         json!({ "file": file.display().to_string(), "name": name, "hosts": hosts, "expires": expires });
     let names = if hosts.is_empty() { name.unwrap_or_else(|| "nobody".to_owned()) } else { hosts.join(", ") };

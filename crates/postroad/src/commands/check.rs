@@ -80,6 +80,7 @@ fn findings(file: &Path, options: &Options) -> Vec<Diagnostic> {
             }
         }
     }
+    found.extend(unsuited_certificates(&config));
     if let Err(error) = postroad_server::check_tls(&config) {
         let advice = format!("fix this file, or specify a different one under [tls] in {}", file.display());
         let place = error.file.display().to_string();
@@ -104,4 +105,32 @@ fn findings(file: &Path, options: &Options) -> Vec<Diagnostic> {
 fn counted(count: usize, word: &str) -> String {
     let ending = if count == 1 { "" } else { "s" };
     format!("{count} {word}{ending}")
+}
+
+/// The client certificates of links and bridges that can't be read, or that their servers would refuse.
+fn unsuited_certificates(config: &postroad_config::Config) -> Vec<Diagnostic> {
+    let check = |defined: &postroad_config::Definition| {
+        let (name, path) =
+            (&defined.written.name, defined.written.settings.get("auth")?.get("certificate")?.as_str()?);
+        match postroad_tls::Facts::of_file(path.as_ref()) {
+            Ok(facts) if facts.is_for_clients => None,
+            Ok(_) => {
+                let message = format!("the certificate of '{name}' is not valid for clients");
+                let advice = "reissue it with clientAuth in its extended key usage";
+                let mut found = Diagnostic::of_file(Code::BadValue, path, message, advice);
+                // A bridge's server may ignore the usage.
+                if defined.written.noun != postroad_model::definition::Noun::Link {
+                    found.severity = Severity::Warning;
+                }
+                Some(found)
+            }
+            Err(error) => {
+                let advice = format!("fix this file, or specify a different one in 'auth' of '{name}'");
+                let mut found = Diagnostic::of_file(Code::FileUnreadable, path, error.to_string(), &advice);
+                found.severity = Severity::Warning;
+                Some(found)
+            }
+        }
+    };
+    config.definitions.iter().filter_map(check).collect()
 }
