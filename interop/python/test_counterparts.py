@@ -23,7 +23,8 @@ def imported(broker, kind, text):
     config = result.stdout.replace("127.0.0.1:8161", f"127.0.0.1:{broker.http_port}").replace("0.0.0.0:", "127.0.0.1:")
     broker.config.write_text(config + '\n[storage]\nsegment_size = "8MiB"\n')
     (broker.folder / "secrets").mkdir()
-    (broker.folder / "secrets" / "postroad").write_text("made-up")
+    for file in re.findall(r'password_file = "([^"]+)"', config):
+        (broker.folder / file).write_text("made-up")
     if imports.SWITCHED and kind == "mqsc":
         remove_logins(broker)
     return broker

@@ -252,7 +252,6 @@ def test_the_user_of_a_cluster_receiver_limits_both_ends_of_a_link(make_broker, 
         )
     for name, broker in brokers.items():
         import_into(broker, "mqsc", (tmp_path / name).read_text(), *(f"--member={it}={tmp_path / it}" for it in brokers))
-        broker.config.write_text(broker.config.read_text().replace('user = "postroad"', 'user = "link-clus"'))
     start_all(brokers.values())
     for near, far in [brokers.values(), reversed(brokers.values())]:
         client, worker = connect(near), connect(far)

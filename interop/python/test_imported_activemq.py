@@ -394,6 +394,18 @@ def test_a_composite_queue_forwards_to_each_target(imported):
     assert client.receiver("queue://out").accept(1) == subscriber.accept(1) == ["x"]
 
 
+def test_a_queue_with_an_audit_copy_keeps_its_name(imported):
+    broker = imported("""<destinationInterceptors><virtualDestinationInterceptor><virtualDestinations>
+      <compositeQueue name="SHOP.SOLD" forwardOnly="false"><forwardTo>
+        <queue physicalName="AUDIT"/><filteredDestination queue="BIG" selector="n > 1"/>
+      </forwardTo></compositeQueue></virtualDestinations></virtualDestinationInterceptor></destinationInterceptors>""")
+    client = broker.connect()
+    for n in (1, 2):
+        client.sender("queue://SHOP.SOLD").send(str(n), durable=True, properties={"n": n})
+    eventually(lambda: backlog(broker), {"SHOP.SOLD": 2, "AUDIT": 2, "BIG": 1})
+    assert client.receiver("queue://SHOP.*").accept(2) == ["1", "2"]
+
+
 def test_a_mirrored_queue_reaches_subscribers_and_virtual_topic_queues_once(imported):
     broker = imported(attributes='useMirroredQueues="true"')
     client = broker.connect()

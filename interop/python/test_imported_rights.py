@@ -46,6 +46,8 @@ def imported(make_broker, tmp_path):
         assert done.returncode == 0, done.stderr
         tables = (tmp_path / "imported.toml").read_text().split("\n\n")
         config = "\n\n".join(table for table in tables if "[broker]" not in table and "[[listener]]" not in table)
+        config = config.replace('password_file = "secrets/postroad"', f'password = "{PASSWORD}"')
+
         broker = make_broker(f'{config}\n[[user]]\nname = "root"\npassword = "secret"\n')
         broker.api.login = ("root", "secret")
         return broker
@@ -124,9 +126,6 @@ DEFINE CHANNEL(SPOKE.HUB) CHLTYPE(SDR) CONNAME('127.0.0.1({hub.amqp_port})') XMI
 """)
     add_users(hub, "jo")
     start_all([hub, spoke])
-    eventually(lambda: "postroad" in spoke.api.must("GET", "links", "SPOKE.HUB")["reason"])
-    spoke.config.write_text(spoke.config.read_text().replace('user = "postroad"', 'user = "link-partner"'))
-    spoke.api.must("POST", "config", "reload")
     for queue in ("SECRET", "IN"):
         connect(spoke).sender(f"{queue}@HUB").send(queue)
     app = connect(hub, "app")
@@ -138,6 +137,40 @@ DEFINE CHANNEL(SPOKE.HUB) CHLTYPE(SDR) CONNAME('127.0.0.1({hub.amqp_port})') XMI
         with pytest.raises(Refused):
             refused()
     proves("IMP-13")
+
+
+def test_the_login_of_a_peer_only_delivers(make_broker):
+    hub = make_broker(name="HUB", start=False)
+    import_into(hub, "mqsc", "DEFINE QLOCAL(IN)\nDEFINE CHANNEL(SPOKE.HUB) CHLTYPE(RCVR)\n")
+    peer = connect(hub.start(), "link-SPOKE.HUB")
+    peer.sender("IN").send("delivered")
+    for address in ("IN", "topic://news"):
+        with pytest.raises(Refused, match="NOT_AUTHORIZED"):
+            peer.receiver(address)
+    hub.api.login = ("link-SPOKE.HUB", PASSWORD)
+    assert hub.api.call("PUT", "users", "intruder", body={"password": "p"}).code == "NOT_AUTHORIZED"
+    proves("IMP-16")
+
+
+def test_records_of_the_queue_manager_apply_without_a_channel(make_broker):
+    broker = make_broker(start=False)
+    import_into(broker, "mqsc", """
+DEFINE QLOCAL(JOBS)
+DEFINE QLOCAL(SECRET)
+SET AUTHREC OBJTYPE(QMGR) PRINCIPAL('watcher') AUTHADD(CONNECT,INQ,DSP)
+SET AUTHREC PROFILE(JOBS) OBJTYPE(QUEUE) PRINCIPAL('watcher') AUTHADD(DSP)
+SET AUTHREC OBJTYPE(QMGR) GROUP('temps') AUTHRMV(CONNECT)
+""")
+    add_users(broker, "watcher")
+    broker.start().api.must("PUT", "users", "temp", body={"password": PASSWORD, "groups": ["temps"]})
+    with pytest.raises(Refused):
+        connect(broker, "temp")
+    broker.api.login = ("watcher", PASSWORD)
+    assert [queue["name"] for queue in broker.api.must("GET", "queues")["items"]] == ["JOBS"]
+    assert broker.api.must("GET", "status")["name"] == broker.name
+    broker.api.login = None
+    assert broker.api.call("GET", "queues").status == 401
+    proves("IMP-6", "IMP-9")
 
 
 def test_connecting_and_addressing_another_queue_manager_need_their_own_authority(make_broker):
@@ -156,9 +189,6 @@ SET AUTHREC PROFILE('OLD') PRINCIPAL('relay') OBJTYPE(QUEUE) AUTHADD(PUT)
 """)
     assert "must be another local queue" in report
     add_users(broker, "app", "gone", "relay")
-    with open(broker.config, "a") as config:
-        config.write(f'[[user]]\nname = "root"\npassword = "{PASSWORD}"\n')
-    broker.api.login = ("root", PASSWORD)
     app = connect(broker.start(), "app")
     for client, address in [(app, "PAY"), (app, "REMOTE"), (connect(broker, "relay"), "ANY@OLD")]:
         client.sender(address).send("x")

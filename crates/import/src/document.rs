@@ -150,6 +150,12 @@ impl Document {
         self.tables.entry((head, index)).or_default()
     }
 
+    /// The table with this head that defines a name.
+    pub(crate) fn named(&mut self, head: Head, name: &str) -> Option<&mut Table> {
+        let mut tables = self.tables.range_mut((head, 0)..=(head, usize::MAX)).map(|(_, table)| table);
+        tables.find(|table| table.values.iter().any(|(key, value)| key == "name" && value == name))
+    }
+
     /// How many tables there are with this head.
     pub(crate) fn count(&self, head: Head) -> usize {
         let last = self.tables.range((head, 0)..=(head, usize::MAX)).next_back();
@@ -185,9 +191,15 @@ impl Document {
     }
 
     /// Adds a user with a password file.
-    pub(crate) fn password_user(&mut self, name: &str) -> &mut Table {
+    pub(crate) fn password_user(&mut self, name: &str, groups: &[&str]) -> &mut Table {
         let file = self.password_file("user-", name);
-        self.add(Head::User).set("name", name).set("password_file", file)
+        self.add(Head::User).set("name", name).set("password_file", file).set("groups", groups)
+    }
+
+    /// Adds the administrator, which turns authentication on.
+    pub(crate) fn administrator(&mut self, name: &str) -> &mut Table {
+        let user = self.add(Head::User).set("name", name).set("password_file", format!("secrets/{name}"));
+        user.set("groups", vec!["admin"])
     }
 
     /// Adds a listener. One with TLS gets the files of `postroad init`.

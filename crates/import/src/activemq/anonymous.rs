@@ -84,6 +84,8 @@ impl Importer<'_> {
             user = format!("anonymous-{number}");
         }
         self.out.add(Head::User).set("name", user.as_str()).set("groups", vec![group_name(&group)]);
+        self.grants.add_user(&user, &[group_name(&group)]);
+        self.guest.clone_from(&user);
         for index in &self.password_listeners {
             self.out.nth(Head::Listener, *index).set("anonymous_user", user.as_str());
         }

@@ -1,4 +1,4 @@
-//! Composite topics and queues. Each becomes a channel with joins; a queue's name is an alias of its channel.
+//! Composite topics and queues. Each becomes a channel with joins; a queue copies its messages to its channel, or is an alias of it.
 
 use super::destinations::{address, interceptors};
 use super::patterns::{destinations, is_pattern};
@@ -13,6 +13,7 @@ use postroad_model::definition::{
 use postroad_model::name::{
     check_channel_name, check_queue_name, normalise_channel_name, queue_pattern_matches,
 };
+use std::collections::BTreeSet;
 
 /// The topic below which the channels of composite queues lie.
 const BRANCH: &str = "composite-queues";
@@ -29,12 +30,31 @@ impl Importer<'_> {
             let is_name = check_queue_name(name).is_ok() && check_channel_name(&channel_of(name)).is_ok();
             is_name && !is_pattern(name) && !name.contains(['/', ',']) && name != DEAD_LETTERS
         };
-        self.composite_queues =
-            rules.filter_map(|rule| self.reading.peek(rule, "name")).filter(is_possible).collect();
+        // A queue stores one copy, and never copies a copy. So mirrored queues and the targets of other composites can't use it.
+        let is_mirrored = interceptors(broker).any(|rule| tag(rule) == "mirroredQueue");
+        let mut targets = BTreeSet::new();
+        for target in interceptors(broker).filter(|it| tag(*it) == "forwardTo").flat_map(children) {
+            let list =
+                self.reading.peek(target, if tag(target) == "queue" { "physicalName" } else { "queue" });
+            targets.extend(destinations(&list.unwrap_or_default(), false).map(|(name, _)| name.to_owned()));
+        }
+        for rule in rules {
+            let Some(name) = self.reading.peek(rule, "name").filter(is_possible) else { continue };
+            if self.composite_queues.contains(&name) || self.tapped_queues.contains(&name) {
+                continue;
+            }
+            let is_tapped = self.reading.is(rule, "forwardOnly") == Some(false)
+                && !is_mirrored
+                && !targets.contains(&name);
+            if is_tapped { &mut self.tapped_queues } else { &mut self.composite_queues }.insert(name);
+        }
     }
 
     fn composite_queue(&mut self, rule: Element<'_>) -> Result<(), String> {
-        let name = self.reading.text(rule, "name").filter(|name| self.composite_queues.contains(name));
+        let name = self
+            .reading
+            .text(rule, "name")
+            .filter(|name| self.composite_queues.contains(name) || self.tapped_queues.contains(name));
         let name = name.ok_or(
             "a composite queue requires a single name without wildcards: define an [[alias]], a [[channel]] and joins for each queue",
         )?;
@@ -46,27 +66,56 @@ impl Importer<'_> {
         let base = self.channel_base.clone();
         self.out.define(Head::Channel, &channel, &base, &base).map_err(|refusal| refusal.message)?;
         self.channels.insert(channel.clone());
+        let note = if self.tapped_queues.contains(&name) {
+            self.tapped_queue(rule, &name, &channel)?
+        } else {
+            self.alias_of_channel(rule, &name, &channel)?
+        };
+        let note =
+            format!("{note}Without authentication, subscribers to all topics also receive its messages");
+        self.reading.note(rule, Fate::Changed, &note);
+        ["name", "forwardOnly"].iter().for_each(|it| self.reading.attribute(rule, it, Fate::Changed, &note));
+        Ok(())
+    }
+
+    /// Defines a queue that keeps its messages, and copies them to its channel. Returns the start of the report's note.
+    fn tapped_queue(&mut self, rule: Element<'_>, name: &str, channel: &str) -> Result<String, String> {
+        self.queue(name)?;
+        if self.forward_all(channel, rule)
+            && let Some(queue) = self.out.named(Head::Queue, name)
+        {
+            queue.set("copy_to", address(Kind::Channel, channel).to_string()).set("copy_required", true);
+        }
+        Ok(format!(
+            "mapped to a [[queue]] with copy_to the [[channel]] '{channel}', which has the joins. A message is copied once in a \
+             network, and its copies do not expire with it. "
+        ))
+    }
+
+    /// Defines an alias that leads senders to the channel. Returns the start of the report's note.
+    fn alias_of_channel(&mut self, rule: Element<'_>, name: &str, channel: &str) -> Result<String, String> {
         let own = (self.reading.flag(rule, "forwardOnly") == Some(false)).then(|| format!("{name}.own"));
         // A neighbour's message for the queue is forwarded, too.
         self.out.table(Head::Broker).set("arrival_rename", "alias");
         let consumers = match &own {
             Some(own) => {
-                let settings = self.own_settings(&name);
+                let settings = self.own_settings(name);
                 self.out
                     .define(Head::Queue, own, &settings, &self.queue_base)
                     .map_err(|refusal| refusal.message)?;
                 self.queues.insert(own.clone());
-                self.join(&channel, &address(Kind::Queue, own), None)?;
+                self.join(channel, &address(Kind::Queue, own), None)?;
                 format!(
-                    "Consumers of this name receive from the queue '{own}', and other brokers also address it by that name"
+                    "Consumers of this name receive from the queue '{own}', and other brokers, wildcard consumers and Jolokia \
+                     know it only by that name"
                 )
             }
             None => "Consuming from this name is refused".to_owned(),
         };
         // Without a join, the channel would confirm each message and keep none.
-        let is_open = self.forward_all(&channel, rule) || own.is_some();
+        let is_open = self.forward_all(channel, rule) || own.is_some();
         let alias = AliasSettings {
-            target: channel.clone(),
+            target: channel.to_owned(),
             kind: DestinationKind::Topic,
             put: is_open,
             get: own.is_some(),
@@ -74,20 +123,16 @@ impl Importer<'_> {
             ..AliasSettings::default()
         };
         self.out
-            .define(Head::Alias, &name, &alias, &AliasSettings::default())
+            .define(Head::Alias, name, &alias, &AliasSettings::default())
             .map_err(|refusal| refusal.message)?;
         let senders = if is_open {
             ""
         } else {
             "Senders are also refused, because no forwardTo destination was imported. "
         };
-        let note = format!(
-            "mapped to an [[alias]] of the [[channel]] '{channel}', with joins. {consumers}. {senders}Without authentication, \
-             subscribers to all topics also receive its messages"
-        );
-        self.reading.note(rule, Fate::Changed, &note);
-        ["name", "forwardOnly"].iter().for_each(|it| self.reading.attribute(rule, it, Fate::Changed, &note));
-        Ok(())
+        Ok(format!(
+            "mapped to an [[alias]] of the [[channel]] '{channel}', with joins. {consumers}. {senders}"
+        ))
     }
 
     /// Keeps those who have rights for all topics away from the channels of composite queues.

@@ -49,7 +49,7 @@ const CONNECTOR: &[Known] = &[
 const FILTERS: [&str; 3] = ["destinationFilter", "excludedDestinations", "dynamicallyIncludedDestinations"];
 
 /// The entry of a link that would let more cross than before.
-const DISABLED_FOR_FILTER: &str =
+pub(super) const DISABLED_FOR_FILTER: &str =
     "the link is disabled: complete its include and exclude lists, then set enabled = true";
 
 /// Options of an address that [`backoff`] reads, or that a link does not need.

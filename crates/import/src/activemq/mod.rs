@@ -9,6 +9,7 @@ mod dead_letter_expiry;
 mod destinations;
 mod flow_control;
 mod jaas;
+mod link_rights;
 mod links;
 mod message_plugins;
 mod mirrored_queues;
@@ -135,8 +136,10 @@ struct Importer<'o> {
     delete_after: u64,
     /// The patterns of the queues that go so.
     deleted: BTreeSet<String>,
-    /// The names of the composite queues.
+    /// The names of the composite queues that become aliases.
     composite_queues: BTreeSet<String>,
+    /// Those that stay queues, and copy their messages.
+    tapped_queues: BTreeSet<String>,
     /// The topics that the file names.
     topics: BTreeSet<String>,
     queues: BTreeSet<String>,
@@ -147,6 +150,9 @@ struct Importer<'o> {
     links: BTreeMap<String, (usize, LinkSettings)>,
     /// Names with which brokers log in at each other.
     link_users: BTreeSet<String>,
+    grants: link_rights::Grants,
+    /// The user of clients without credentials, if there is one.
+    guest: String,
     /// Other machines can connect.
     is_reachable: bool,
     /// ActiveMQ did not let everybody in.
@@ -187,6 +193,9 @@ impl<'o> Importer<'o> {
             delete_after: 0,
             deleted: BTreeSet::new(),
             composite_queues: BTreeSet::new(),
+            tapped_queues: BTreeSet::new(),
+            grants: link_rights::Grants::default(),
+            guest: String::new(),
             topics: BTreeSet::new(),
             queues: BTreeSet::new(),
             channels: BTreeSet::new(),
@@ -300,6 +309,10 @@ impl<'o> Importer<'o> {
                 "networkConnectors" => self.network_connectors(block)?,
                 "systemUsage" => self.system_usage(block),
                 "persistenceAdapter" | "persistenceFactory" => self.store(block),
+                "sslContext" => {
+                    let note = "export the certificate and key from the key store to tls/broker.pem and tls/broker.key";
+                    self.reading.whole(block, Fate::Missing, note);
+                }
                 "commandAgent" => self.reading.whole(block, Fate::Missing, "use the REST API"),
                 "managementContext" => {
                     self.reading.whole(

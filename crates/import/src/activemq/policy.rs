@@ -159,6 +159,13 @@ impl Importer<'_> {
             self.queue_prefetch(entry, &mut settings);
             self.memory_limit(entry, &mut settings);
         }
+        if let Some(on) = self.reading.flag(entry, "useConsumerPriority") {
+            let (fate, note) = match on || !is_queue {
+                true => (Fate::Needless, ""),
+                false => (Fate::Missing, "consumers with a higher priority are always served first"),
+            };
+            self.reading.attribute(entry, "useConsumerPriority", fate, note);
+        }
         self.reading.known(entry, ENTRY);
         for child in children(entry) {
             match tag(child) {

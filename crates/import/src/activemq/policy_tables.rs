@@ -13,11 +13,13 @@ use postroad_model::settings::QueueSettings;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The settings that a `policyEntry` decides.
-const OF_ENTRY: [&str; 10] = [
+const OF_ENTRY: [&str; 12] = [
     "block_timeout",
     "block_when_full",
+    "consumers_before_dispatch",
     "dead_letter_queue",
     "default_prefetch",
+    "delay_before_dispatch",
     "discard_non_persistent",
     "exclusive",
     "expiry_queue",
@@ -44,7 +46,7 @@ fn show_all(settings: &QueueSettings) -> Members {
     for switch in ["block_when_full", "discard_non_persistent", "retry_rejected"] {
         members.entry(switch).or_insert(false.into());
     }
-    for limit in ["block_timeout", "max_bytes"] {
+    for limit in ["block_timeout", "consumers_before_dispatch", "delay_before_dispatch", "max_bytes"] {
         members.entry(limit).or_insert(0.into());
     }
     members.entry("default_prefetch").or_insert(1_000.into());

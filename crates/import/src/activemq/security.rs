@@ -114,6 +114,9 @@ impl Importer<'_> {
             }
         }
         self.anonymous_access(broker, &mut names);
+        if has_rights {
+            self.limit_links(broker);
+        }
         let mut logins = plugins(broker).filter(|plugin| checks_passwords(*plugin));
         if let Some(plugin) = logins.next().filter(|_| !has_rights && !names.is_empty())
             && let Err(why) = self.allow_all_destinations(has_statistics(broker))
@@ -122,13 +125,6 @@ impl Importer<'_> {
                 plugin,
                 Fate::Missing,
                 &format!("the plugin's users are granted no permissions: {why}"),
-            );
-        }
-        for block in children(broker).filter(|block| tag(*block) == "sslContext") {
-            self.reading.whole(
-                block,
-                Fate::Missing,
-                "export the certificate and key from the key store to tls/broker.pem and tls/broker.key",
             );
         }
     }
@@ -192,6 +188,7 @@ impl Importer<'_> {
 
     /// Adds a user, and returns the report's entry for its password.
     fn define_user(&mut self, name: &str, password: Option<&str>, mut groups: Vec<&str>) -> (Fate, String) {
+        self.grants.add_user(name, &groups);
         let is_link = self.link_users.contains(name);
         let is_stock = password == Some(name);
         if !is_link && !is_stock && password.is_some() && self.console_admins.get(name).copied() == password {
@@ -247,14 +244,18 @@ impl Importer<'_> {
                 children(element).for_each(|child| self.rights(child));
             }
             "authorizationEntry"
-                if element.attribute("topic").is_some_and(|topic| topic.starts_with("ActiveMQ.Advisory")) =>
+                if !element.has_attribute("queue")
+                    && self
+                        .reading
+                        .peek(element, "topic")
+                        .is_some_and(|list| destinations(&list, true).all(is_advisory)) =>
             {
                 self.reading.whole(element, Fate::Needless, "advisories need no separate permission");
             }
             "authorizationEntry" => match self.entry(element) {
                 Ok(()) => {
                     if self.reading.peek(element, "topic").is_some_and(|list| {
-                        destinations(&list, true).any(|(name, _)| {
+                        destinations(&list, true).filter(|it| !is_advisory(*it)).any(|(name, _)| {
                             name != ">" && is_pattern(name.strip_suffix(".>").unwrap_or(name))
                         })
                     }) {
@@ -293,7 +294,9 @@ impl Importer<'_> {
         }
         let lists = queues.iter().map(|list| (list, false)).chain(topics.iter().map(|list| (list, true)));
         let mut places = Vec::new();
-        for (name, is_topic) in lists.flat_map(|(list, is_topic)| destinations(list, is_topic)) {
+        for (name, is_topic) in
+            lists.flat_map(|(list, is_topic)| destinations(list, is_topic)).filter(|it| !is_advisory(*it))
+        {
             if name.is_empty() || !is_known(name) {
                 return Err("the destination name is empty or unresolved".to_owned());
             } else if !is_topic {
@@ -334,6 +337,7 @@ impl Importer<'_> {
                     self.out.authority(&AuthoritySettings { who, allow, ..AuthoritySettings::default() })?;
                 }
             }
+            self.grants.allow(&who, if queue.is_empty() { topic } else { queue }, allow);
             let (queue, topic, allow) = (queue.clone(), topic.clone(), allow.clone());
             self.out.authority(&AuthoritySettings {
                 topic,
@@ -349,9 +353,8 @@ impl Importer<'_> {
     /// Lets everybody in where ActiveMQ did, and nowhere else.
     pub(super) fn security(&mut self, broker: Element<'_>) {
         if self.has_logins && self.out.count(Head::User) == 0 {
-            let user = self.out.add(Head::User);
+            let user = self.out.administrator("admin");
             user.comment("No users were found in the ActiveMQ file. Until you define them, only this administrator can log in.");
-            user.set("name", "admin").set("password_file", "secrets/admin");
             let note = "no user is imported, so only the new user 'admin' can log in: store the password in secrets/admin. \
                         If your directory has a user 'admin', rename this one";
             self.reading.note(broker, Fate::Changed, note);
@@ -362,6 +365,12 @@ impl Importer<'_> {
             table.set("allow_open_remote", true);
         }
     }
+}
+
+/// Whether a destination is an advisory topic, which needs no permission.
+fn is_advisory((name, is_topic): (&str, bool)) -> bool {
+    is_topic
+        && name.strip_prefix("ActiveMQ.Advisory").is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
 }
 
 fn groups(list: &str) -> Vec<&str> {

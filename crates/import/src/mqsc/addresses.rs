@@ -58,8 +58,8 @@ pub(super) enum Claim<'a> {
     Certificate(&'a str),
     /// Any client that some rule admits without a certificate.
     AnyClient,
-    /// Any queue manager that some rule admits.
-    AnyManager,
+    /// The name of a queue manager. A blank one stands for all that no rule names.
+    Manager(&'a str),
 }
 
 impl Mapping {
@@ -81,6 +81,7 @@ impl Mapping {
     fn names(&self, claim: Claim<'_>) -> bool {
         match (self.kind.as_str(), claim) {
             ("USERMAP", Claim::User(user)) => self.name == user,
+            ("QMGRMAP", Claim::Manager(name)) => self.name == name,
             ("SSLPEERMAP", Claim::Certificate(name)) => {
                 common_name(&self.name).is_some_and(|it| it.0.eq_ignore_ascii_case(name))
             }
@@ -240,7 +241,20 @@ impl Rules {
                 // The pattern may match the rest of the certificate's name.
                 Claim::Certificate(_) if mappings.iter().any(is_pattern) => return sources,
                 Claim::AnyClient => sources.extend(of_kinds(&["USERMAP"])),
-                Claim::AnyManager => sources.extend(of_kinds(&["QMGRMAP", "SSLPEERMAP"])),
+                Claim::Manager(name) => {
+                    let covers = |rule: &&Mapping| {
+                        let is_covered =
+                            super::rights::matches(rule.name.bytes(), name.as_bytes(), b'*', |a, b| a == b);
+                        rule.kind == "QMGRMAP" && (is_covered || (name.is_empty() && rule.name.contains('*')))
+                    };
+                    sources.extend(mappings.iter().filter(covers).filter_map(|rule| rule.source.clone()));
+                    sources.extend(of_kinds(&["SSLPEERMAP"]));
+                    let is_final =
+                        |rule: &Mapping| rule.is_everywhere && (!name.is_empty() || rule.name == "*");
+                    if mappings.iter().filter(covers).any(is_final) {
+                        return sources;
+                    }
+                }
                 _ => {}
             }
             let mut by_address = mappings.iter().filter(|rule| rule.kind == "ADDRESSMAP");
@@ -267,6 +281,13 @@ impl Rules {
         let blocked = self.profiles.values().flat_map(|profile| &profile.blocked_users);
         let names = self.mappings("USERMAP").map(|rule| &rule.name).chain(blocked);
         names.map(String::as_str).filter(|name| !name.is_empty() && !name.starts_with('*')).collect()
+    }
+
+    /// The queue managers that a rule for this channel names in full.
+    pub(super) fn named_managers(&self, channel: &str) -> BTreeSet<String> {
+        let rules = self.profiles_of(channel).into_iter().flat_map(|name| &self.profiles[name].mappings);
+        let names = rules.filter(|rule| rule.kind == "QMGRMAP").map(|rule| &rule.name);
+        names.filter(|name| !name.is_empty() && !name.contains('*')).cloned().collect()
     }
 
     /// The distinguished names that some rule maps.
@@ -364,13 +385,11 @@ fn fate_of_named(command: &Command) -> (Fate, &'static str) {
     match (command.value("TYPE"), admits(command)) {
         ("QMGRMAP", true) => (
             Fate::Changed,
-            "if the rule has an MCAUSER, the peer logs in as the matching [[user]] link-NAME: do not share that password with \
-             other brokers",
+            "the peer gets a [[user]] of its own, with the authority records of the rule's MCAUSER",
         ),
-        ("QMGRMAP", false) => (
-            Fate::Changed,
-            "to block this broker, omit it from 'brokers' of the link's [[user]], and give it no password",
-        ),
+        ("QMGRMAP", false) => {
+            (Fate::Changed, "this queue manager gets no [[user]]: do not give it the password of another one")
+        }
         (_, false) => (
             Fate::Changed,
             "the rule blocks this identity for all addresses, unless another channel allows it",

@@ -1,12 +1,12 @@
 //! Channels: `[[link]]`.
 
-use super::manager::{PASSWORD_FILE, USER};
 use super::objects::Object;
 use super::{Importer, keywords};
 use crate::Fate;
+use crate::attributes::message_size;
 use crate::document::{CERTIFICATE, DISABLED_FOR_TLS, Head};
 use postroad_model::definition::{
-    Compression, DestinationPattern, Direction, Initiate, LinkAuth, LinkRights, LinkSettings,
+    Compression, DestinationPattern, Direction, Initiate, LinkRights, LinkSettings,
 };
 use postroad_model::name::check_broker_name;
 
@@ -86,8 +86,23 @@ impl Importer {
     /// A channel that the listeners replace.
     fn listened(&mut self, mut object: Object, note: &str) {
         self.called(&mut object);
-        self.lost(&mut object, keywords::CLIENTS);
-        self.whole(object, Fate::Changed, note);
+        self.value(&mut object, "DESCR", Fate::Needless, "");
+        self.subject(&object, Fate::Changed, note);
+        let own = if object.text("CHLTYPE") == "CLUSRCVR" { keywords::RECEIVER } else { keywords::CLIENTS };
+        self.rest_of_channel(object, own);
+    }
+
+    /// Notes all that is left of a channel. `own` has the keywords whose meaning depends on its type.
+    fn rest_of_channel(&mut self, mut object: Object, own: &[keywords::Known]) {
+        // 0 stands for the limit of the queue manager.
+        let size = object.text("MAXMSGL").parse().ok();
+        if size.is_some_and(|size| size == 0 || message_size(size) >= self.max_message_size) {
+            self.value(&mut object, "MAXMSGL", Fate::Needless, "the broker's max_message_size applies");
+        } else {
+            let note = "links and listeners have no size limit, so larger messages pass: set max_message_size of the broker or the queues";
+            self.value(&mut object, "MAXMSGL", Fate::Missing, note);
+        }
+        self.rest(object, &[own, keywords::CHANNEL].concat());
     }
 
     /// A channel that is called at the listeners of the queue manager.
@@ -111,13 +126,13 @@ impl Importer {
         let description = self.description(&mut object);
         self.share_listener(tls.as_slice());
         let listener = self.out.listener(protocol, &address, tls.is_some()).comment(&description);
-        super::tls::write(listener, tls.as_slice());
+        super::tls::write(listener, tls.as_slice(), self.users.needs_password);
         // Channels for MQTT have no CHLAUTH.
         if protocol == "amqp" {
             self.rules.write(listener, std::slice::from_ref(&object.name), false);
         }
-        self.lost(&mut object, keywords::CLIENTS);
-        self.whole(object, Fate::Changed, "mapped to a [[listener]], where clients log in as a [[user]]");
+        self.subject(&object, Fate::Changed, "mapped to a [[listener]], where clients log in as a [[user]]");
+        self.rest_of_channel(object, keywords::CLIENTS);
     }
 
     fn link(&mut self, mut object: Object, direction: Direction, initiate: Initiate) {
@@ -146,19 +161,9 @@ impl Importer {
                 "mapped to the link's address: the peer must have an AMQP listener at this address",
             );
             link.address = addresses(&names.unwrap_or_default(), scheme, USUAL_PORT);
-            link.auth = Some(link_auth());
+            self.log_in(&mut object, &mut link);
             crate::tls::restrict_link(&mut link, self.cipher_spec(&object).unwrap_or_default());
         }
-        if initiate == Initiate::Always
-            && direction == Direction::In
-            && !matches!(object.text("MCAUSER").trim(), "" | "mqm")
-        {
-            link.rights = LinkRights::Granted;
-            let note = "mapped to rights = \"granted\": the peer can send only to destinations that an [[authority]] grants to user:BROKER";
-            self.value(&mut object, "MCAUSER", Fate::Changed, note);
-        }
-        let queue = self.value(&mut object, "XMITQ", Fate::Taken, "xmitq");
-        link.xmitq.extend(queue);
         if let Some(count) = self.number(&mut object, "MRRTY", 0..=u32::MAX, "message_retry_count") {
             link.message_retry_count = count;
         }
@@ -178,14 +183,37 @@ impl Importer {
             }
             self.called(&mut object);
         }
+        link.xmitq.extend(self.value(&mut object, "XMITQ", Fate::Taken, "xmitq"));
         self.value(&mut object, "SSLCIPH", Fate::Changed, DISABLED_FOR_TLS);
         for keyword in ["USERID", "PASSWORD"] {
-            self.value(&mut object, keyword, Fate::Changed, "auth");
+            self.value(
+                &mut object,
+                keyword,
+                Fate::Changed,
+                "the link logs in as the user in its 'auth' instead",
+            );
         }
         if self.define(Head::Link, &object, &link, &description) {
             self.subject(&object, Fate::Taken, "[[link]]");
         }
-        self.rest(object, keywords::CHANNEL);
+        self.rest_of_channel(object, &[]);
+    }
+
+    /// Gives a link that connects its credentials, and its peer the limits of the channel.
+    fn log_in(&mut self, object: &mut Object, link: &mut LinkSettings) {
+        link.auth = Some(self.link_auth(&object.name));
+        if link.direction == Direction::Both {
+            self.limit_member(&self.cluster_receivers.clone(), &object.name, link);
+        } else if link.direction == Direction::In && !matches!(object.text("MCAUSER").trim(), "" | "mqm") {
+            link.rights = LinkRights::Granted;
+            let note = "its MCAUSER is mapped to rights = \"granted\": the peer can send only to destinations that an [[authority]] \
+                        grants to user:BROKER";
+            self.subject(object, Fate::Changed, note);
+        }
+        // The other end can start these channels too.
+        if matches!(object.text("CHLTYPE"), "RQSTR" | "SVR") {
+            self.inbound(object);
+        }
     }
 
     /// IBM MQ uses the first technique of `COMPMSG` that the peer supports. `NONE` is its default, and `ANY` only accepts.
@@ -204,11 +232,6 @@ impl Importer {
 /// The first address in a channel's `CONNAME`, without a scheme.
 pub(super) fn first_address(channel: &Object) -> Option<String> {
     addresses(channel.text("CONNAME"), "", USUAL_PORT).into_iter().next()
-}
-
-/// The credentials with which imported brokers connect to each other.
-pub(super) fn link_auth() -> LinkAuth {
-    LinkAuth { user: USER.into(), password_file: Some(PASSWORD_FILE.into()), ..LinkAuth::default() }
 }
 
 /// The addresses in `host(port),host(port)`.

@@ -4,7 +4,7 @@
 //! only the cluster's topics, and the queues of a uniform cluster: the resolver addresses the other messages. Each member's import has all scripts, so both
 //! ends of a link come to the same result.
 
-use super::channels::{USUAL_PORT, addresses, first_address, link_auth};
+use super::channels::{USUAL_PORT, addresses, first_address};
 use super::objects::{Object, Objects};
 use super::workload::Workload;
 use super::{Importer, STREAMS, inserts, rights, script};
@@ -12,9 +12,7 @@ use crate::account::{Accountant, Subject};
 use crate::document::{DISABLED_FOR_TLS, Head};
 use crate::tls::{of_cipher_spec, restrict_link};
 use crate::{Fate, Fault, Options};
-use postroad_model::definition::{
-    BASE_TOPIC, DestinationKind, DestinationPattern, Initiate, LinkRights, LinkSettings,
-};
+use postroad_model::definition::{BASE_TOPIC, DestinationKind, DestinationPattern, Initiate, LinkSettings};
 use postroad_topics::{below, level_of};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -139,6 +137,15 @@ impl Cluster {
     /// Whether a queue manager shares a cluster with the own one.
     pub(super) fn has_peer(&self, name: &str) -> bool {
         self.members.get(name).is_some_and(|other| self.shared_with(other).next().is_some())
+    }
+
+    /// Whether a channel is an own cluster receiver whose clusters all have other known members.
+    pub(super) fn knows_callers_of(&self, channel: &str) -> bool {
+        let receivers = self.members.get(&self.own).into_iter().flat_map(|own| &own.receivers);
+        let mut clusters = receivers.filter(|(_, it)| it.name == channel).map(|(name, _)| name).peekable();
+        let others = || self.members.iter().filter(|(name, _)| **name != self.own);
+        clusters.peek().is_some()
+            && clusters.all(|it| others().any(|(_, other)| other.receivers.contains_key(it)))
     }
 
     /// Whether an own topic is in a cluster that has another member.
@@ -301,7 +308,7 @@ impl Cluster {
             if has_tls(other) { "amqps" } else { "amqp" },
             USUAL_PORT,
         );
-        let mut link = LinkSettings { address, auth: Some(link_auth()), enabled: !has_tls(other), ..link };
+        let mut link = LinkSettings { address, enabled: !has_tls(other), ..link };
         restrict_link(&mut link, of_cipher_spec(receiver.text("SSLCIPH")).unwrap_or_default());
         Some((format!("cluster.{}.{name}", self.own), link))
     }
@@ -365,8 +372,11 @@ impl Importer {
                     );
                     self.subject(receiver, Fate::Missing, &note);
                 }
-                self.limit_member(&cluster.members[&cluster.own].receivers[shared], &mut link);
             }
+            let own =
+                cluster.shared_with(other).map(|it| cluster.members[&cluster.own].receivers[it].name.clone());
+            self.limit_member(&own.collect::<Vec<_>>(), &name, &mut link);
+            link.auth = (link.initiate != Initiate::Never).then(|| self.link_auth(&name));
             if let Err(refusal) = self.out.define(Head::Link, &name, &link, &LinkSettings::default()) {
                 self.subject(
                     receiver,
@@ -377,20 +387,6 @@ impl Importer {
                 self.subject(receiver, Fate::Changed, &format!("'{name}' uses TLS, so {DISABLED_FOR_TLS}"));
             }
         }
-    }
-
-    /// Gives a link the limits of the own cluster receiver, whichever member connects.
-    fn limit_member(&mut self, receiver: &Object, link: &mut LinkSettings) {
-        let connects = link.initiate != Initiate::Never;
-        let Some(who) = self.member_user(&receiver.name, &link.to, connects) else { return };
-        if connects {
-            link.rights = LinkRights::Granted;
-        }
-        let note = format!(
-            "'{}' has only the permissions that an [[authority]] grants to {who}: those of the channel's user (if there is only one). \
-             Also grant 'receive' on the cluster's topics",
-            link.to
-        );
-        self.subject(receiver, Fate::Changed, &note);
+        self.cluster = cluster;
     }
 }

@@ -9,6 +9,9 @@ use crate::document::Head;
 
 const PASSWORD_FILE: &str = "secrets/ldap";
 
+/// The report's note on passwords that the operating system checked.
+pub(super) const LOCAL_USERS: &str = "all clients must authenticate: define each user as a [[user]]";
+
 const OTHERS: &[Known] = &[
     (&["AUTHTYPE", "FAILDLAY", "CHCKLOCL"], &[], Fate::Needless, ""),
     (&["CHCKCLNT"], &["REQUIRED"], Fate::Changed, "all clients must authenticate"),
@@ -27,6 +30,23 @@ pub(super) fn in_use(objects: &[Object]) -> Option<String> {
     let directory = objects.iter().find(|object| object.kind == "AUTHINFO" && object.name == name)?;
     let is_complete = ["CONNAME", "BASEDNU"].iter().all(|keyword| !directory.text(keyword).trim().is_empty());
     (directory.text("AUTHTYPE") == "IDPWLDAP" && is_complete).then(|| name.to_owned())
+}
+
+/// Whether an object makes the queue manager check passwords. The script that selects an `AUTHINFO` may be another one.
+pub(super) fn checks_passwords(object: &Object) -> bool {
+    let is_required = |keyword| matches!(object.text(keyword), "REQUIRED" | "REQDADM");
+    is_required("CHCKCLNT") || is_required("CHCKLOCL") || !object.text("CONNAUTH").trim().is_empty()
+}
+
+/// Whether clients need a password, also if they have a certificate. Without `CONNAUTH`, any `AUTHINFO` may be the one in use.
+pub(super) fn requires_password(objects: &[Object]) -> bool {
+    let manager = objects.iter().find(|object| object.kind == "QMGR" && object.has("CONNAUTH"));
+    let is_used = |it: &&Object| manager.is_none_or(|manager| manager.text("CONNAUTH") == it.name);
+    objects
+        .iter()
+        .filter(|it| it.kind == "AUTHINFO")
+        .filter(is_used)
+        .any(|it| it.text("CHCKCLNT") == "REQUIRED")
 }
 
 /// Whether a connection gets the identity of the user whose password was checked.

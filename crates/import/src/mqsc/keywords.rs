@@ -42,13 +42,17 @@ const EVERYWHERE: &[Known] = &[
 pub(super) const CHANNEL: &[Known] = &[
     (
         &[
-            "CHLTYPE", "TRPTYPE", "MCATYPE", "MCANAME", "MODENAME", "TPNAME", "SEQWRAP", "PROPCTL", "KAINT",
-            "DEFCDISP", "NETPRTY", "SHARECNV", "SPLPROT", "MAXINST", "MAXINSTC",
+            "CHLTYPE", "MCATYPE", "MCANAME", "MODENAME", "TPNAME", "SEQWRAP", "KAINT", "DEFCDISP",
+            "SHARECNV", "MAXINST", "MAXINSTC",
         ],
         &[],
         Fate::Needless,
         "",
     ),
+    (&["TRPTYPE"], &["TCP"], Fate::Missing, "connections use only TCP"),
+    (&["PROPCTL"], &["COMPAT", "ALL"], Fate::Missing, "messages cross a link with all their properties"),
+    (&["NETPRTY"], &["0"], Fate::Missing, "the route with the lowest cost is used: see the link's cost"),
+    (&["SPLPROT"], &["PASSTHRU"], Fate::Missing, "messages are not signed or encrypted"),
     (
         &["BATCHSZ", "BATCHINT", "BATCHLIM", "BATCHHB", "NPMSPEED", "HBINT", "DISCINT"],
         &[],
@@ -61,7 +65,6 @@ pub(super) const CHANNEL: &[Known] = &[
         Fate::Needless,
         "a disconnected link reconnects after 1 to 30 seconds, with unlimited retries",
     ),
-    (&["MAXMSGL"], &[], Fate::Needless, "the peer's max_message_size applies"),
     (&["COMPHDR"], &["NONE"], Fate::Needless, "a link's compression includes its headers"),
     (&["COMPMSG"], &["NONE"], Fate::Missing, "only links between brokers compress"),
     (&["CONVERT"], &["NO"], Fate::Missing, "links do not convert messages"),
@@ -90,8 +93,20 @@ pub(super) const CHANNEL: &[Known] = &[
     (&["LOCLADDR"], &[], Fate::Missing, "the operating system selects the local address"),
 ];
 
-/// Those of channels for clients that keep somebody out, or give rights.
+/// Those of listeners.
+pub(super) const LISTENER: &[Known] = &[
+    (&["TRPTYPE", "BACKLOG"], &[], Fate::Needless, ""),
+    (&["CONTROL"], &["QMGR", "STARTONLY"], Fate::Changed, "all listeners start with the broker"),
+];
+
+/// Those of channels that become listeners, where they differ from [`CHANNEL`].
 pub(super) const CLIENTS: &[Known] = &[
+    (&["HBINT", "AMQPKA"], &[], Fate::Needless, "each client negotiates its heartbeats"),
+    (&["DISCINT"], &["0"], Fate::Missing, "idle clients stay connected"),
+    (&["COMPHDR"], &["NONE"], Fate::Missing, "only links between brokers compress"),
+    (&["USECLTID"], &["NO"], Fate::Missing, "permissions depend on the user, not on the client id"),
+    (&["TMPMODEL"], &["SYSTEM.DEFAULT.MODEL.QUEUE"], Fate::Missing, "temporary queues have default settings"),
+    (&["TMPQPRFX"], &["AMQP.*"], Fate::Missing, "the broker names temporary queues"),
     (
         &["SSLPEER"],
         &[],
@@ -106,4 +121,17 @@ pub(super) const CLIENTS: &[Known] = &[
         "see [limits] max_connections and [[user_limits]]",
     ),
     (&["TPROOT"], &["SYSTEM.BASE.TOPIC"], Fate::Missing, "topic roots are not supported"),
+];
+
+/// Those of cluster receivers, likewise.
+pub(super) const RECEIVER: &[Known] = &[
+    (
+        &["CLUSTER", "CLUSNL", "CONNAME"],
+        &[],
+        Fate::Changed,
+        "other members use it when they are imported with --member",
+    ),
+    (&["MRRTY"], &["10"], Fate::Missing, "links between members have the default message_retry_count"),
+    (&["MRTMR"], &["1000"], Fate::Missing, "links between members have the default message_retry_interval"),
+    (&["COMPMSG"], &["NONE"], Fate::Needless, "a link compresses while the network is the bottleneck"),
 ];

@@ -2,16 +2,14 @@
 
 use super::Importer;
 use super::objects::Object;
-use super::users::LinkLogin;
 use crate::Fate;
 use crate::attributes::message_size;
 use crate::document::{CERTIFICATE, Head, is_host};
 use postroad_model::fields::unit::show_size;
 use postroad_model::name::{check_broker_name, check_queue_name};
 
-/// The name with which all imported brokers log in at each other, and the file with its password.
+/// The imported administrator.
 pub(super) const USER: &str = "postroad";
-pub(super) const PASSWORD_FILE: &str = "secrets/postroad";
 
 impl Importer {
     pub(super) fn name(&mut self, name: Option<&str>) {
@@ -59,6 +57,15 @@ impl Importer {
         if self.directory.is_some() {
             self.value(&mut object, "CONNAUTH", Fate::Taken, "[ldap]");
         }
+        // 256 is IBM MQ's default.
+        if object.text("MAXHANDS") != "256" {
+            self.value(
+                &mut object,
+                "MAXHANDS",
+                Fate::Changed,
+                "the limit is [limits] max_links, for each session",
+            );
+        }
         self.translate(&mut object);
     }
 
@@ -73,11 +80,9 @@ impl Importer {
         };
         let description = self.description(&mut object);
         self.listeners.push((address, description));
-        self.whole(
-            object,
-            Fate::Changed,
-            "mapped to a [[listener]] for AMQP 1.0: JMS applications must switch to Qpid JMS",
-        );
+        let note = "mapped to a [[listener]] for AMQP 1.0: JMS applications must switch to Qpid JMS";
+        self.subject(&object, Fate::Changed, note);
+        self.rest(object, super::keywords::LISTENER);
     }
 
     /// The address of a listener, from `PORT` and the keyword with its host. `None` if the port is taken.
@@ -102,11 +107,20 @@ impl Importer {
         Some(format!("127.0.0.1:{port}"))
     }
 
-    /// Settings that every broker with neighbours or clients elsewhere needs.
+    /// The listeners and users. A script that restricts access gets users even without a channel, which another script may define.
     pub(super) fn connections(&mut self) {
-        if !self.is_reachable {
-            return;
+        if self.is_reachable {
+            self.write_listeners();
         }
+        if self.is_reachable || self.is_restricted {
+            self.client_users();
+            self.peer_users();
+            let user = self.out.administrator(USER);
+            user.comment("The administrator. IBM MQ uses operating system users: define each as a [[user]] with its groups.");
+        }
+    }
+
+    fn write_listeners(&mut self) {
         let port = self.cluster_port.unwrap_or(1414);
         let is_needed = self.out.count(Head::Listener) == 0 || !self.called_with_tls.is_empty();
         if self.listeners.is_empty() && is_needed && self.ports.insert(port) {
@@ -124,31 +138,12 @@ impl Importer {
         self.share_listener(&channels);
         for (address, comment) in &self.listeners {
             let listener = self.out.listener("amqp", address, tls).comment(comment);
-            super::tls::write(listener, &channels);
+            super::tls::write(listener, &channels, self.users.needs_password);
             self.rules.write(listener, &self.called, true);
             if tls {
                 listener.comment(&format!("All inbound channels have SSLCIPH: {CERTIFICATE}."));
             }
         }
         self.out.http_listener();
-        self.client_users();
-        let login = self.link_users();
-        self.administrator(login == LinkLogin::PerIdentity);
-    }
-
-    fn administrator(&mut self, has_link_users: bool) {
-        let user = self.out.add(Head::User);
-        user.comment(
-            "The account for links between the imported brokers. It has no groups, which makes it an administrator.",
-        );
-        user.comment("IBM MQ uses operating system users. Assign groups to each user you define: a user without groups is not \
-             restricted by ACL entries.");
-        user.comment(&format!("Store the same password in {PASSWORD_FILE} on every broker."));
-        user.set("name", USER).set("password_file", PASSWORD_FILE);
-        if has_link_users {
-            user.comment("The channels had an MCAUSER, so each peer logs in as its link-NAME user.");
-        } else {
-            user.set("link", true).set("brokers", vec!["*"]);
-        }
     }
 }

@@ -1,6 +1,7 @@
 //! Scripts of IBM MQ.
 
 mod addresses;
+mod authorities;
 mod channels;
 mod cluster;
 mod directory;
@@ -9,6 +10,7 @@ mod inserts;
 mod keywords;
 mod manager;
 mod objects;
+mod peers;
 mod queues;
 mod rights;
 mod script;
@@ -96,35 +98,55 @@ pub(super) fn import(text: &str, options: &Options) -> Result<Imported, Fault> {
         } else if addresses::is_rule(&command) {
             rules.push(command);
         } else if !objects.apply(&command, &mut accountant) {
-            let words = format!("{} {}", command.verb, command.kind());
-            let other = OTHERS.iter().find(|(verb, ..)| *verb == words || *verb == command.verb);
-            let (_, fate, note) =
-                other.copied().unwrap_or(("", Fate::Needless, "the command defines no object"));
-            let is_unknown = matches!(command.verb, "DEFINE" | "ALTER" | "DELETE");
-            let (fate, note) = if is_unknown {
-                (Fate::Missing, "the importer does not support this object type")
-            } else {
-                (fate, note)
-            };
+            let (fate, note) = fate_of_other(&command);
             objects::whole(&mut accountant, &command, fate, note);
         }
     }
     let mut objects = objects.finish();
     let is_disabled =
         objects.iter().any(|object| object.kind == "QMGR" && object.text("CHLAUTH") == "DISABLED");
+    let needs_password = directory::requires_password(&objects)
+        || (!is_disabled && rules.iter().any(|rule| rule.value("CHCKCLNT") == "REQUIRED"));
+    let first_rule = rules.first().filter(|_| !is_disabled);
+    let is_restricted =
+        !records.is_empty() || first_rule.is_some() || objects.iter().any(directory::checks_passwords);
     let rules = addresses::Rules::read(&rules, !is_disabled, &mut accountant);
     let cluster = cluster::Cluster::read(name.as_deref(), &objects, options)?;
     cluster.adopt_topics(&mut objects);
     let hierarchy = hierarchy::Hierarchy::read(&objects, &options.children);
     let directory = directory::in_use(&objects);
-    let mut importer =
-        Importer { accountant, started, rules, cluster, hierarchy, directory, ..Importer::default() };
+    let mut importer = Importer {
+        accountant,
+        started,
+        rules,
+        cluster,
+        hierarchy,
+        directory,
+        is_restricted,
+        ..Importer::default()
+    };
+    importer.users.needs_password = needs_password;
     importer.users.adopts_login = directory::adopts_login(&objects);
     importer.workload = workload::Workload::read(&objects);
     importer.objects(objects, name.as_deref());
     importer.rights(&records);
+    if let Some(rule) = first_rule.filter(|_| !importer.is_reachable) {
+        let note = "the script has no channel or listener, so the broker listens on loopback, and no rule's addresses are \
+                    imported: import it together with the script that defines them";
+        objects::whole(&mut importer.accountant, rule, Fate::Missing, note);
+    }
     let account = importer.accountant.finish();
     Ok(Imported { config: importer.out.text("an IBM MQ script", &account), account, jndi: None })
+}
+
+/// The fate of a command that defines no known object.
+fn fate_of_other(command: &script::Command) -> (Fate, &'static str) {
+    if matches!(command.verb, "DEFINE" | "ALTER" | "DELETE") {
+        return (Fate::Missing, "the importer does not support this object type");
+    }
+    let words = format!("{} {}", command.verb, command.kind());
+    let other = OTHERS.iter().find(|(verb, ..)| *verb == words || *verb == command.verb);
+    other.map_or((Fate::Needless, "the command defines no object"), |(_, fate, note)| (*fate, note))
 }
 
 /// The objects that were read so far.
@@ -179,6 +201,8 @@ struct Importer {
     takes_messages: bool,
     /// Clients or brokers connect from elsewhere.
     is_reachable: bool,
+    /// The script has authority records or `CHLAUTH` rules, or checks passwords.
+    is_restricted: bool,
 }
 
 impl Importer {
@@ -187,11 +211,15 @@ impl Importer {
         // IBM MQ makes its own objects in each queue manager.
         let (own, mut objects): (Vec<_>, Vec<_>) =
             objects.into_iter().partition(|object| self.is_unused(object));
-        for object in own {
+        for mut object in own {
             let note = match object.has_defaults() {
                 true => "an IBM MQ system object; objects that are based on it inherit its settings",
                 false => "an IBM MQ system object",
             };
+            if directory::checks_passwords(&object) {
+                self.value(&mut object, "CHCKCLNT", Fate::Changed, directory::LOCAL_USERS);
+                self.value(&mut object, "CHCKLOCL", Fate::Changed, directory::LOCAL_USERS);
+            }
             self.whole(object, Fate::Needless, note);
         }
         self.name(name);
@@ -207,8 +235,8 @@ impl Importer {
         if !self.hierarchy.is_member() {
             self.namesakes = self.cluster.namesakes();
         }
-        // The broker's limits bound those of its queues.
-        objects.sort_by_key(|object| (object.kind != "QMGR", object.has_defaults()));
+        // The broker's limits bound those of its queues, and cluster receivers limit the links of cluster senders.
+        objects.sort_by_key(|it| (it.kind != "QMGR", it.has_defaults(), it.text("CHLTYPE") == "CLUSSDR"));
         self.max_message_size = 100 << 20;
         // That of operators.
         self.ports.insert(8161);
@@ -389,15 +417,6 @@ impl Importer {
     fn rest(&mut self, mut object: Object, known: &[Known]) {
         for (keyword, attribute) in object.take_all() {
             let (fate, text) = keywords::fate(known, &keyword, &attribute);
-            self.note(&attribute, fate, text);
-        }
-    }
-
-    /// Notes those attributes of an object that have no counterpart, so that one entry can cover the others.
-    fn lost(&mut self, object: &mut Object, known: &[Known]) {
-        for keyword in known.iter().flat_map(|known| known.0) {
-            let Some(attribute) = object.take(keyword) else { continue };
-            let (fate, text) = keywords::fate(known, keyword, &attribute);
             self.note(&attribute, fate, text);
         }
     }

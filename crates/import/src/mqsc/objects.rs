@@ -312,7 +312,7 @@ fn shown(parameter: &Parameter) -> String {
 }
 
 /// The name of a command for people.
-fn subject(command: &Command) -> Subject {
+pub(super) fn subject(command: &Command) -> Subject {
     let object = command.parameters.first().map(shown).unwrap_or_default();
     let name = if command.verb == "DEFINE" { object } else { format!("{} {object}", command.verb) };
     Subject { line: command.line, name: crate::account::shown(name.trim()) }

@@ -4,6 +4,7 @@
 //! mention comes from above, so the entry denies it.
 
 use super::Importer;
+use super::authorities::Scope;
 use super::objects::whole;
 use super::script::Command;
 use crate::Fate;
@@ -11,17 +12,6 @@ use crate::document::{Head, group_name};
 use postroad_model::definition::{AuthoritySettings, BASE_TOPIC, Right, is_command_queue};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Each right with authorities that give it together.
-const RIGHTS: [(Right, &[&str]); 8] = [
-    (Right::Send, &["PUT"]),
-    (Right::Send, &["PUB"]),
-    (Right::Receive, &["GET"]),
-    (Right::Receive, &["SUB"]),
-    (Right::Browse, &["BROWSE"]),
-    (Right::View, &["DSP"]),
-    (Right::View, &["INQ"]),
-    (Right::Manage, &["CHG", "CLR", "DLT"]),
-];
 /// IBM MQ's limit for names.
 const LONGEST: usize = 48;
 
@@ -29,7 +19,7 @@ const LONGEST: usize = 48;
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Profile<'s> {
     who: String,
-    is_topic: bool,
+    scope: Scope,
     rank: Vec<u8>,
     name: &'s str,
 }
@@ -47,18 +37,6 @@ pub(super) fn is_record(command: &Command) -> bool {
 /// The items of a list in brackets.
 pub(super) fn items(list: &str) -> impl Iterator<Item = &str> {
     list.split([',', ' ', '\'']).filter(|item| !item.is_empty())
-}
-
-/// A list of authorities, with its short forms written out as far as they matter here.
-fn authorities(list: &str, is_topic: bool) -> impl Iterator<Item = &str> {
-    let calls: &[&str] = if is_topic { &["PUB", "SUB"] } else { &["PUT", "GET", "BROWSE", "INQ"] };
-    let commands: &[&str] = &["CHG", "CLR", "DLT", "DSP"];
-    items(list).flat_map(move |word| match word {
-        "ALL" => [calls, commands].concat(),
-        "ALLMQI" => calls.to_vec(),
-        "ALLADM" => commands.to_vec(),
-        word => vec![word],
-    })
 }
 
 /// Profiles are compared from the left: a character is more specific than `?`, that than `*`, and that than `**`.
@@ -118,12 +96,30 @@ impl Importer {
         if !records.is_empty() {
             self.out.table(Head::Broker).set("xmitq_permissions", true);
         }
-        self.deny_connect(commands);
         let mut people: BTreeMap<_, Places<'_>> = BTreeMap::new();
-        for (Profile { who, is_topic, name, .. }, (held, command)) in records {
-            let given = RIGHTS.iter().filter(|(_, needed)| needed.iter().all(|one| held.contains(one)));
-            let mut rights: Vec<Right> = given.map(|(right, _)| *right).collect();
-            rights.dedup();
+        // The users and groups that may view the broker.
+        let mut viewers = BTreeSet::new();
+        for (Profile { who, scope, name, .. }, (held, command)) in records {
+            let rights = scope.rights(&held);
+            for (lost, why) in scope.lost(&held) {
+                let subject = super::objects::subject(command);
+                // ALL and ALLMQI are kept for the most part.
+                let is_named = items(command.value("AUTHADD")).any(|word| word == lost);
+                let fate = if is_named { Fate::Missing } else { Fate::Changed };
+                self.accountant.note(&subject, command.line, lost, fate, why);
+            }
+            if scope == Scope::Manager {
+                self.manager_rights(&who, &rights, command);
+                if rights.contains(&Right::View) {
+                    for (is_topic, top) in [(false, ">"), (true, BASE_TOPIC)] {
+                        let places = people.entry((who.clone(), is_topic)).or_default();
+                        places.entry(top.to_owned()).or_insert((Vec::new(), command));
+                    }
+                    viewers.insert(who);
+                }
+                continue;
+            }
+            let is_topic = scope == Scope::Topic;
             let places = people.entry((who, is_topic)).or_default();
             for place in self.places(name, is_topic) {
                 if let Some(begin) = place.strip_suffix('>') {
@@ -134,56 +130,67 @@ impl Importer {
                 places.insert(place, (rights.clone(), command));
             }
         }
-        let holders = |who: &String| match who.strip_prefix("user:") {
-            Some(principal) => self.users.holders(principal, self.directory.is_some()),
-            None => vec![who.clone()],
-        };
-        let people = people.iter().flat_map(|((who, is_topic), places)| {
-            holders(who).into_iter().map(move |holder| (holder, *is_topic, places))
-        });
-        for (who, is_topic, places) in people.collect::<Vec<_>>() {
-            for (place, (allow, command)) in places {
-                let ends = place.match_indices('.').map(|(at, _)| at + 1).chain([0]);
-                let above: Vec<_> =
-                    ends.filter_map(|end| places.get(&format!("{}>", &place[..end]))).collect();
-                let inherits = |right: &Right| above.iter().any(|(rights, _)| rights.contains(right));
-                let deny: Vec<Right> =
-                    Right::ALL.into_iter().filter(|right| !allow.contains(right)).filter(inherits).collect();
-                if allow.is_empty() && deny.is_empty() {
-                    continue;
-                }
-                let (topic, queue) =
-                    if is_topic { (place.clone(), String::new()) } else { (String::new(), place.clone()) };
-                let entry = AuthoritySettings {
-                    topic,
-                    queue,
-                    who: who.clone(),
-                    allow: allow.clone(),
-                    deny,
-                    own: false,
-                };
-                if let Err(why) = self.out.authority(&entry) {
-                    whole(&mut self.accountant, command, Fate::Missing, &why);
-                }
+        for ((who, is_topic), places) in &people {
+            for holder in self.holders(who) {
+                self.write_places(&holder, *is_topic, places, viewers.contains(who));
             }
         }
     }
 
-    /// Denies `connect` to each principal whose record for the queue manager ends without it.
-    fn deny_connect(&mut self, commands: &[Command]) {
-        let names_connect = |list| items(list).any(|word| matches!(word, "CONNECT" | "ALLMQI" | "ALL"));
-        let mut may_connect: BTreeMap<&str, bool> = BTreeMap::new();
-        for command in commands.iter().filter(|command| command.value("OBJTYPE") == "QMGR") {
-            let held = may_connect.entry(command.value("PRINCIPAL")).or_default();
-            *held &= command.verb != "DELETE" && !names_connect(command.value("AUTHRMV"));
-            *held |= names_connect(command.value("AUTHADD"));
+    /// The users, or the group, that get the records of a principal or group.
+    fn holders(&self, who: &str) -> Vec<String> {
+        match who.strip_prefix("user:") {
+            Some(principal) => self.users.holders(principal, self.directory.is_some()),
+            None => vec![who.to_owned()],
         }
-        for (principal, _) in
-            may_connect.into_iter().filter(|(name, may)| !may && !matches!(*name, "" | "mqm"))
-        {
-            for holder in self.users.holders(principal, self.directory.is_some()) {
-                self.out.connect(&holder, false);
+    }
+
+    fn write_places(&mut self, who: &str, is_topic: bool, places: &Places<'_>, views_broker: bool) {
+        for (place, (held, command)) in places {
+            let ends = place.match_indices('.').map(|(at, _)| at + 1).chain([0]);
+            let above: Vec<_> = ends.filter_map(|end| places.get(&format!("{}>", &place[..end]))).collect();
+            let is_top = place == if is_topic { BASE_TOPIC } else { ">" };
+            let inherits = |right: &Right| {
+                above.iter().any(|(rights, _)| rights.contains(right))
+                    || (views_broker && is_top && *right == Right::View)
+            };
+            let usable = Right::ALL.into_iter().filter(|right| self.users.gets(who, *right, is_topic));
+            let (allow, mut deny): (Vec<_>, Vec<_>) = usable.partition(|right| held.contains(right));
+            deny.retain(inherits);
+            if allow.is_empty() && deny.is_empty() {
+                continue;
             }
+            let (topic, queue) =
+                if is_topic { (place.clone(), String::new()) } else { (String::new(), place.clone()) };
+            let who = who.to_owned();
+            self.write_entry(
+                &AuthoritySettings { topic, queue, who, allow, deny, ..Default::default() },
+                command,
+            );
+        }
+    }
+
+    /// Writes a record for the queue manager. Only its lack of `CONNECT` counts, because the channels say who else may connect.
+    fn manager_rights(&mut self, who: &str, rights: &[Right], command: &Command) {
+        for who in self.holders(who) {
+            let is_peer = self.users.is_peer(&who);
+            let mut entry = AuthoritySettings { who, ..AuthoritySettings::default() };
+            if !rights.contains(&Right::Connect) {
+                entry.deny.push(Right::Connect);
+                entry.deny.extend(is_peer.then_some(Right::Link));
+            }
+            if rights.contains(&Right::View) && !is_peer {
+                entry.allow.push(Right::View);
+            }
+            if !entry.allow.is_empty() || !entry.deny.is_empty() {
+                self.write_entry(&entry, command);
+            }
+        }
+    }
+
+    fn write_entry(&mut self, entry: &AuthoritySettings, command: &Command) {
+        if let Err(why) = self.out.authority(entry) {
+            whole(&mut self.accountant, command, Fate::Missing, &why);
         }
     }
 
@@ -205,9 +212,11 @@ impl Importer {
             is_command_queue(name)
         };
         if kind == "QMGR" {
+            apply(command, Profile { who, scope: Scope::Manager, rank: Vec::new(), name: "" }, records);
             return (
                 Fate::Changed,
-                "a principal without CONNECT authority is denied 'connect', even if its group has it; add administrators to the group 'admin'",
+                "without CONNECT, the user or group is denied 'connect', even if another record grants it. DSP grants 'view' for \
+                 the broker and its links, but not for its queues and topics",
             );
         } else if name.starts_with("SYSTEM.") && !is_kept && !self.queues.contains_key(name) {
             return (Fate::Needless, "an IBM MQ system object");
@@ -219,16 +228,13 @@ impl Importer {
         } else if name.len() > LONGEST || name.contains('>') || self.places(name, is_topic).is_empty() {
             return (Fate::Missing, "the profile matches no object in this script: see 'postroad authority'");
         }
-        let profile = Profile { who, is_topic, rank: rank(name), name };
+        let scope = if is_topic { Scope::Topic } else { Scope::Queue };
+        let profile = Profile { who, scope, rank: rank(name), name };
         if command.verb == "DELETE" {
             records.remove(&profile);
             return (Fate::Taken, "the profile is not imported");
         }
-        let (held, _) = records.entry(profile).or_insert((BTreeSet::new(), command));
-        for removed in authorities(command.value("AUTHRMV"), is_topic) {
-            held.remove(removed);
-        }
-        held.extend(authorities(command.value("AUTHADD"), is_topic));
+        apply(command, profile, records);
         if name.contains(['*', '?']) && (is_topic || below(name).is_none()) {
             return (
                 Fate::Changed,
@@ -257,6 +263,17 @@ impl Importer {
         let names = beginning_with(&self.queues, begin).map(|(name, _)| name);
         names.filter(|name| covers(profile, name)).cloned().collect()
     }
+}
+
+/// Changes the authorities of a profile as a command says.
+fn apply<'s>(command: &'s Command, profile: Profile<'s>, records: &mut Records<'s>) {
+    let scope = profile.scope;
+    let (held, _) = records.entry(profile).or_insert((BTreeSet::new(), command));
+    let removed = if command.verb == "DELETE" { "ALL" } else { command.value("AUTHRMV") };
+    for authority in scope.expand(removed) {
+        held.remove(authority);
+    }
+    held.extend(scope.expand(command.value("AUTHADD")));
 }
 
 /// `A.**` as `A.>`; `None` for any other profile.

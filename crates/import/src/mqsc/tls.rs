@@ -40,6 +40,10 @@ impl Importer {
         let is_required = policy.is_some() && object.text("SSLCAUTH") != "OPTIONAL";
         if is_required {
             let (fate, note) = match is_for_clients {
+                true if self.users.needs_password => (
+                    Fate::Changed,
+                    format!("clients need a certificate and a password: store their CA in {CLIENT_CA}"),
+                ),
                 true => (
                     Fate::Changed,
                     format!(
@@ -88,10 +92,11 @@ fn common(channels: &[ChannelTls]) -> (TlsPolicy, bool) {
 }
 
 /// Writes the demands that all these channels have into their listener.
-pub(super) fn write(listener: &mut Table, channels: &[ChannelTls]) {
+pub(super) fn write(listener: &mut Table, channels: &[ChannelTls], needs_password: bool) {
     let (policy, needs_certificate) = common(channels);
     restrict(listener, &policy);
     if needs_certificate {
-        listener.set("client_certificate", "required");
+        listener
+            .set("client_certificate", if needs_password { "required-with-password" } else { "required" });
     }
 }

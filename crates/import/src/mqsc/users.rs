@@ -7,30 +7,33 @@ use super::Importer;
 use super::addresses::{Claim, Source};
 use super::manager::USER;
 use super::objects::Object;
+use super::peers::can_use;
 use crate::Fate;
 use crate::account::Subject;
-use crate::document::{Head, Table};
+use crate::document::Head;
+use postroad_model::definition::{Direction, Right};
 use postroad_model::name::check_object_name;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 /// The administrator of a queue manager.
-const PRIVILEGED: &str = "mqm";
+pub(super) const PRIVILEGED: &str = "mqm";
 /// The file with the CAs of client certificates.
 pub(super) const CLIENT_CA: &str = "tls/client-ca.pem";
 /// The report's note on a certificate that a channel or a rule names.
-pub(super) const CERTIFICATE_USER: &str = "mapped to a [[user]] with certificate = true, if the listener uses TLS. The user is denied \
+pub(super) const CERTIFICATE_USER: &str = "mapped to a [[user]] with certificate = true, or with a password if CHCKCLNT requires one, if the listener uses TLS. The user is denied \
      'connect' if the rule checks more than the common name";
 
 /// A channel that accepts connections.
 #[derive(Debug, Default)]
 pub(super) struct Inbound {
-    name: String,
+    pub(super) name: String,
     /// The command that defines it.
-    subject: Option<Rc<Subject>>,
-    is_for_clients: bool,
-    /// `CHLTYPE(SVR)`: no message comes in over it.
-    only_sends: bool,
+    pub(super) subject: Option<Rc<Subject>>,
+    /// The direction of its messages; `None` for a channel of clients.
+    pub(super) direction: Option<Direction>,
+    /// Publications cross it.
+    pub(super) has_topics: bool,
     mca_user: String,
     needs_certificate: bool,
     /// `SSLPEER`.
@@ -46,26 +49,36 @@ struct CertificateLogin<'c> {
     is_whole: bool,
 }
 
-/// The user as whom neighbours log in.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum LinkLogin {
-    /// [`USER`], an administrator.
-    Administrator,
-    /// `link-NAME`.
-    PerIdentity,
-}
-
 /// The users that stand for the identities of the channels.
 #[derive(Debug, Default)]
 pub(super) struct Users {
     pub(super) channels: Vec<Inbound>,
     /// `ADOPTCTX(YES)`: a user who logs in keeps that identity in spite of the channel's `MCAUSER`.
     pub(super) adopts_login: bool,
+    /// `CHCKCLNT(REQUIRED)`: a certificate alone logs nobody in.
+    pub(super) needs_password: bool,
     /// The identity of each user that was written; blank if it has none.
     identities: BTreeMap<String, String>,
+    /// The direction of the channel of each of them that is another queue manager.
+    peers: BTreeMap<String, Direction>,
 }
 
 impl Users {
+    /// Gives a peer the authority records of an identity. False if it has some already.
+    pub(super) fn add_peer(&mut self, user: &str, identity: &str, direction: Direction) -> bool {
+        self.identities.insert(user.to_owned(), identity.to_owned());
+        self.peers.insert(format!("user:{user}"), direction).is_none()
+    }
+
+    pub(super) fn is_peer(&self, who: &str) -> bool {
+        self.peers.contains_key(who)
+    }
+
+    /// Whether a holder of authority records gets one of their permissions.
+    pub(super) fn gets(&self, who: &str, right: Right, is_topic: bool) -> bool {
+        self.peers.get(who).is_none_or(|direction| can_use(*direction, right, is_topic))
+    }
+
     /// The users that get the authority records of a principal.
     pub(super) fn holders(&self, principal: &str, has_directory: bool) -> Vec<String> {
         let written = self.identities.iter().filter(|(_, identity)| *identity == principal);
@@ -91,7 +104,7 @@ pub(super) fn common_name(peer: &str) -> Option<(&str, bool)> {
 }
 
 /// Whether a user can have this name. `nobody` and `*NOACCESS` are the usual ways to lock a channel.
-fn is_usable(name: &str) -> bool {
+pub(super) fn is_usable(name: &str) -> bool {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "._-@ ".contains(c);
     check_object_name(name).is_ok()
         && name.chars().all(is_plain)
@@ -103,14 +116,21 @@ fn is_usable(name: &str) -> bool {
 impl Importer {
     /// Remembers a channel that accepts connections, and accounts for its `MCAUSER` and `SSLPEER`.
     pub(super) fn inbound(&mut self, object: &mut Object) {
-        let is_for_clients = matches!(object.text("CHLTYPE"), "SVRCONN" | "AMQP" | "MQTT");
+        let direction = match object.text("CHLTYPE") {
+            "SVRCONN" | "AMQP" | "MQTT" => None,
+            "SVR" => Some(Direction::Out),
+            "CLUSRCVR" => Some(Direction::Both),
+            _ => Some(Direction::In),
+        };
+        let is_for_clients = direction.is_none();
         let has_tls = !object.text("SSLCIPH").trim().is_empty();
         let peer = if has_tls { object.text("SSLPEER").trim().to_owned() } else { String::new() };
         let channel = Inbound {
             name: object.name.clone(),
             subject: Some(Rc::clone(&object.subject)),
-            is_for_clients,
-            only_sends: object.text("CHLTYPE") == "SVR",
+            direction,
+            // A topic crosses only if all links to its peer allow it.
+            has_topics: self.hierarchy.carries_topics(object) || self.cluster.carries_topics(),
             mca_user: object.text("MCAUSER").trim().to_owned(),
             needs_certificate: has_tls && object.text("SSLCAUTH") != "OPTIONAL",
             peer,
@@ -124,8 +144,7 @@ impl Importer {
             ),
             _ => (
                 Fate::Changed,
-                "the peer logs in as the [[user]] link-NAME, with this identity's authority records: set that user in 'auth' \
-                 of the peer's link",
+                "the peer's [[user]] gets this identity's authority records: add that user's groups",
             ),
         };
         self.value(object, "MCAUSER", fate, note);
@@ -136,7 +155,7 @@ impl Importer {
     }
 
     /// The identities with which a channel admits a claim. A blank one is the client's own.
-    fn identities(&self, channel: &Inbound, claim: Claim<'_>) -> BTreeSet<String> {
+    pub(super) fn identities(&self, channel: &Inbound, claim: Claim<'_>) -> BTreeSet<String> {
         let is_adopted = self.users.adopts_login && matches!(claim, Claim::User(_));
         let identity = |source: &Source| match source {
             Source::Map(user) => Some(user.clone()),
@@ -149,7 +168,7 @@ impl Importer {
                 Claim::User(own) | Claim::Certificate(own) if identity.is_empty() => own,
                 _ => identity,
             };
-            !channel.is_for_clients || !self.rules.blocks(&channel.name, user)
+            channel.direction.is_some() || !self.rules.blocks(&channel.name, user)
         };
         self.rules.sources(&channel.name, claim).iter().filter_map(identity).filter(is_admitted).collect()
     }
@@ -157,8 +176,8 @@ impl Importer {
     /// Writes the users of clients, and who may connect.
     pub(super) fn client_users(&mut self) {
         let all = std::mem::take(&mut self.users.channels);
-        let unnamed = [Inbound { is_for_clients: true, ..Inbound::default() }];
-        let mut channels: Vec<&Inbound> = all.iter().filter(|channel| channel.is_for_clients).collect();
+        let unnamed = [Inbound::default()];
+        let mut channels: Vec<&Inbound> = all.iter().filter(|channel| channel.direction.is_none()).collect();
         let has_channels = !channels.is_empty();
         if !has_channels {
             channels.extend(&unnamed);
@@ -175,7 +194,9 @@ impl Importer {
                 && is_usable(&name)
                 && !self.users.identities.contains_key(&name)
             {
-                self.password_user(&name, &name).set("groups", [""; 0].as_slice());
+                self.users.identities.insert(name.clone(), name.clone());
+                let user = self.out.password_user(&name, &[]);
+                user.comment(&format!("Replaces the IBM MQ identity '{name}'."));
                 admitted.insert(format!("user:{name}"));
             }
         }
@@ -249,8 +270,14 @@ impl Importer {
             self.out.table(Head::Tls).set("client_ca", CLIENT_CA);
         }
         for (name, login) in &found {
-            let user = self.out.add(Head::User).set("name", name.as_str()).set("certificate", true);
-            user.set("groups", [""; 0].as_slice());
+            let user = if self.users.needs_password {
+                self.out
+                    .password_user(name, &[])
+                    .comment("Its channel required a password besides the certificate.")
+            } else {
+                let user = self.out.add(Head::User).set("name", name.as_str()).set("certificate", true);
+                user.set("groups", [""; 0].as_slice())
+            };
             if login.identity.is_none() {
                 let note = format!(
                     "the user '{name}' is denied 'connect' and has no imported permissions, because CHLAUTH rules for addresses or \
@@ -270,58 +297,5 @@ impl Importer {
             self.users.identities.insert(name.clone(), login.identity.clone().unwrap_or_default());
         }
         found.keys().map(|name| format!("user:{name}")).collect()
-    }
-
-    /// The identities of the channels from other queue managers, and whether each may deliver messages.
-    fn link_identities(&self) -> BTreeMap<String, bool> {
-        let mut identities = BTreeMap::new();
-        for channel in self.users.channels.iter().filter(|channel| !channel.is_for_clients) {
-            for identity in self.identities(channel, Claim::AnyManager) {
-                let identity = if identity.is_empty() { PRIVILEGED.to_owned() } else { identity };
-                *identities.entry(identity).or_default() |= !channel.only_sends;
-            }
-        }
-        identities
-    }
-
-    /// The user that another member has on its link; `None` if the cluster receiver admits only privileged senders.
-    /// A member that this broker connects to is the user with its name, which gets the records of the only limited identity.
-    pub(super) fn member_user(&mut self, receiver: &str, member: &str, connects: bool) -> Option<String> {
-        let channel = self.users.channels.iter().find(|channel| channel.name == receiver)?;
-        let mut identities = self.identities(channel, Claim::AnyManager);
-        let is_closed = identities.is_empty();
-        identities.retain(|identity| !identity.is_empty() && identity != PRIVILEGED);
-        if identities.is_empty() && !is_closed {
-            return None;
-        }
-        let only = identities.pop_first().filter(|it| identities.is_empty() && is_usable(it));
-        if !connects {
-            return only.map(|identity| format!("user:link-{identity}"));
-        }
-        self.users.identities.insert(member.to_owned(), only.unwrap_or_default());
-        Some(format!("user:{member}"))
-    }
-
-    /// Writes a user for each identity of the channels from other queue managers, unless all of them are privileged.
-    pub(super) fn link_users(&mut self) -> LinkLogin {
-        let identities = self.link_identities();
-        if self.users.channels.iter().all(|channel| channel.is_for_clients)
-            || identities.keys().eq([PRIVILEGED])
-        {
-            return LinkLogin::Administrator;
-        }
-        for (identity, delivers) in identities.iter().filter(|(identity, _)| is_usable(identity)) {
-            let name = format!("link-{identity}");
-            let is_admin = identity == PRIVILEGED && *delivers;
-            let user = self.password_user(&name, identity);
-            user.set("link", true).set("brokers", vec!["*"]);
-            user.set("groups", if is_admin { vec!["admin"] } else { Vec::new() });
-        }
-        LinkLogin::PerIdentity
-    }
-
-    fn password_user(&mut self, name: &str, identity: &str) -> &mut Table {
-        self.users.identities.insert(name.to_owned(), identity.to_owned());
-        self.out.password_user(name).comment(&format!("Replaces the IBM MQ identity '{identity}'."))
     }
 }

@@ -400,7 +400,7 @@ fn the_files_beside_a_configuration_give_users_and_the_address_of_the_console() 
     let stricter = format!("{module} org.apache.activemq.jaas.LDAPLoginModule required;");
     assert_eq!(
         with_files(jaas, JAAS_LOGIN, &stricter),
-        "address = 0.0.0.0:8162; password_file = secrets/admin"
+        "address = 0.0.0.0:8162; password_file = secrets/admin; groups = [admin]"
     );
     postroad_testkit::proves("NET-1404");
 }

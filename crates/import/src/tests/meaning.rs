@@ -671,3 +671,32 @@ fn an_insert_without_a_value_is_refused() {
     expect(&script("DEF TOPIC(T) TOPICSTR('a+b+c')"), &["+a+b+c"]);
     proves("IMP-15");
 }
+
+#[test]
+fn a_queue_with_an_audit_copy_keeps_its_name() {
+    let imported = broker(
+        "<destinations><queue physicalName='sold'/></destinations>
+         <destinationInterceptors><virtualDestinationInterceptor><virtualDestinations>
+           <compositeQueue name='sold' forwardOnly='false'><forwardTo><queue physicalName='audit'/></forwardTo></compositeQueue>
+         </virtualDestinations></virtualDestinationInterceptor></destinationInterceptors>",
+    );
+    expect(&imported, &["+name = \"sold\"\ncopy_to = ", "+sold->audit", "-[[alias]]", "-sold.own"]);
+}
+
+#[test]
+fn a_connector_with_limited_permissions_becomes_a_disabled_link() {
+    let imported = |duplex: bool, queues: &str| {
+        broker(&format!(
+            "<networkConnectors><networkConnector uri='static:(tcp://west:1)' userName='jo' duplex='{duplex}'/></networkConnectors>
+             <plugins><simpleAuthenticationPlugin><users><authenticationUser username='jo' password='p' groups='links'/></users>
+             </simpleAuthenticationPlugin><authorizationPlugin><map><authorizationMap><authorizationEntries>
+               <authorizationEntry queue='{queues}' topic='>' read='links'/>
+             </authorizationEntries></authorizationMap></map></authorizationPlugin></plugins>"
+        ))
+    };
+    expect(&imported(false, ">"), &["-enabled = false"]);
+    for limited in [imported(false, "shared.>"), imported(true, ">")] {
+        expect(&limited, &["+enabled = false", "!the link is disabled"]);
+    }
+    proves("IMP-16");
+}

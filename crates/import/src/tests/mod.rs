@@ -6,6 +6,7 @@ mod meaning;
 mod mqsc;
 mod mqsc_users;
 mod um;
+mod values;
 
 use crate::{Fate, Fault, Imported, Options};
 use postroad_config::Config;

@@ -102,10 +102,16 @@ protocol = "http"
 address = "127.0.0.1:8161"
 
 [[user]]
-name = "postroad"
-password_file = "secrets/postroad"
+name = "link-QM2.QM1"
+password_file = "secrets/link-QM2.QM1"
+groups = []
 link = true
 brokers = ["*"]
+
+[[user]]
+name = "postroad"
+password_file = "secrets/postroad"
+groups = ["admin"]
 
 [[queue]]
 name = "Jobs"
@@ -141,7 +147,7 @@ target = "Jobs"
 [[link]]
 name = "QM1.QM2"
 address = ["amqp://qm2:1415", "amqp://qm2b:1414"]
-auth = { password_file = "secrets/postroad", user = "postroad" }
+auth = { password_file = "secrets/link-QM1.QM2", user = "link-QM1.QM2" }
 direction = "out"
 exclude = [{ kind = "queue", match = ">" }, { kind = "topic", match = "#" }]
 xmitq = ["QM2"]
@@ -157,7 +163,7 @@ message_retry_interval = "250ms"
 [[link]]
 name = "QM1.QM3"
 address = ["amqps://qm3:1414"]
-auth = { password_file = "secrets/postroad", user = "postroad" }
+auth = { password_file = "secrets/link-QM1.QM3", user = "link-QM1.QM3" }
 direction = "out"
 enabled = false
 exclude = [{ kind = "queue", match = ">" }, { kind = "topic", match = "#" }]
@@ -167,7 +173,18 @@ xmitq = ["QM3"]
 name = "EU"
 selector = "size > 3"
 to = "Jobs.failed"
-topic = "/orders/eu""##;
+topic = "/orders/eu"
+
+[[authority]]
+name = "imported-1"
+deny = ["receive"]
+queue = ">"
+who = "user:link-QM2.QM1"
+
+[[authority]]
+name = "imported-2"
+allow = ["send"]
+who = "user:link-QM2.QM1""##;
 
 #[test]
 fn a_queue_manager_is_imported_with_everything_in_it() {
@@ -293,6 +310,7 @@ SET AUTHREC PROFILE('@class') OBJTYPE(QUEUE) PRINCIPAL('deploy') AUTHADD(CRT)
 fn a_dump_of_a_queue_manager_is_imported_whole() {
     let imported = mqsc(DUMP, &options()).unwrap();
     let expected = "[broker]\nname = \"QM7\"\nmax_message_size = \"4098KiB\"\n\n\
+                    [[user]]\nname = \"postroad\"\npassword_file = \"secrets/postroad\"\ngroups = [\"admin\"]\n\n\
                     [[queue]]\nname = \"APP.IN\"\ncapacity = 5000\nmax_delivery_attempts = -1\n\
                     mqi = { default_persistent = false, default_priority = 0, max_length = \"4MiB\" }";
     assert_eq!(tables(&imported), expected);

@@ -1,7 +1,7 @@
 //! `MCAUSER`, client certificates and user rules of `CHLAUTH` open nothing that was closed.
 
 use super::{checked, entries, options, tables};
-use crate::{Fate, mqsc};
+use crate::{Fate, Member, Options, mqsc};
 use postroad_testkit::proves;
 
 const DIRECTORY: &str = "DEFINE AUTHINFO(DIR) AUTHTYPE(IDPWLDAP) CONNAME(ldap) BASEDNU('ou=staff') ADOPTCTX(YES)\nALTER QMGR CONNAUTH(DIR)\n";
@@ -93,23 +93,110 @@ fn a_certificate_logs_in_a_user_with_the_records_of_its_identity() {
     proves("IMP-13");
 }
 
-#[test]
-fn a_neighbour_is_no_administrator_if_its_channel_had_an_mcauser() {
-    let script = format!(
-        "{RECORD}DEFINE CHANNEL(A) CHLTYPE(RCVR) MCAUSER('app')\nDEFINE CHANNEL(B) CHLTYPE(RQSTR) CONNAME(b) MCAUSER('app')"
-    );
-    assert_eq!(
-        access(&script),
-        ["link-app by password", "allow send Q user:link-app", "allow send Q user:app"]
-    );
-    let imported = mqsc(&script, &options()).unwrap();
-    assert!(checked(&imported).users.iter().all(|user| user.link == (user.name == "link-app")));
-    assert!(imported.config.contains("rights = \"granted\""));
+/// The users that may connect as a broker, each with the brokers that it stands for.
+fn peers(script: &str, options: &Options) -> Vec<String> {
+    let config = checked(&mqsc(script, options).unwrap());
+    let peers = config.users.iter().filter(|user| user.link);
+    peers.map(|user| format!("{} {:?} {}", user.name, user.groups, user.brokers.join(" "))).collect()
+}
 
+#[test]
+fn a_peer_may_only_do_what_its_channel_could() {
+    let record = RECORD.replace("PUT", "ALL");
+    let expected = [
+        "link-A by password",
+        "link-B by password",
+        "link-OUT by password",
+        "deny receive > user:link-A",
+        "deny receive > user:link-B",
+        "allow send user:link-B",
+        "allow send Q user:link-A",
+        "allow send, receive, browse, manage, view Q user:app",
+    ];
+    let channels = "DEFINE CHANNEL(A) CHLTYPE(RCVR) MCAUSER('app')\nDEFINE CHANNEL(B) CHLTYPE(RCVR)\n\
+                    DEFINE CHANNEL(OUT) CHLTYPE(SVR) XMITQ(X)\nDEFINE CHANNEL(LOCKED) CHLTYPE(RCVR) MCAUSER('nobody')";
+    assert_eq!(access(&format!("{record}{channels}")), expected);
+    let requester = mqsc("DEFINE CHANNEL(B) CHLTYPE(RQSTR) CONNAME(b) MCAUSER('app')", &options()).unwrap();
+    assert!(tables(&requester).contains("rights = \"granted\""));
+    proves("IMP-16");
+}
+
+#[test]
+fn each_peer_that_a_rule_names_has_a_user_of_its_own() {
     let closed = format!("{BACKSTOP}DEFINE CHANNEL(A) CHLTYPE(RCVR)\n");
-    assert!(checked(&mqsc(&closed, &options()).unwrap()).users.iter().all(|user| !user.link));
-    let mapped = format!("{closed}SET CHLAUTH(A) TYPE(SSLPEERMAP) SSLPEER('CN=QM2') MCAUSER('app')");
-    assert_eq!(access(&mapped), ["link-app by password"]);
+    let rule =
+        |name: &str| format!("SET CHLAUTH(A) TYPE(QMGRMAP) QMNAME({name}) MCAUSER('app') ADDRESS('10.*')\n");
+    for (rules, expected) in [
+        (String::new(), &[][..]),
+        ("SET CHLAUTH(A) TYPE(SSLPEERMAP) SSLPEER('CN=QM2') MCAUSER('app')".to_owned(), &["link-A [] *"]),
+        (rule("QM2"), &["link-A [] QM2"]),
+        (rule("QM2") + &rule("QM3"), &["link-A-QM2 [] QM2", "link-A-QM3 [] QM3"]),
+    ] {
+        assert_eq!(peers(&format!("{closed}{rules}"), &options()), expected);
+    }
+}
+
+#[test]
+fn each_member_of_a_cluster_has_a_user_of_its_own() {
+    let script =
+        |name: &str| format!("DEFINE CHANNEL(TO.{name}) CHLTYPE(CLUSRCVR) CLUSTER(C) CONNAME({name})\n");
+    let members =
+        ["A", "B"].map(|name| Member { name: Some(name.to_owned()), script: script(name) }).to_vec();
+    let named = Options { broker_name: Some("C".to_owned()), members, ..options() };
+    assert_eq!(peers(&script("C"), &named), ["link-cluster.A.C [] A", "link-cluster.B.C [] B"]);
+    let refusal = "SET CHLAUTH(TO.C) TYPE(QMGRMAP) QMNAME(B) USERSRC(NOACCESS)";
+    assert_eq!(peers(&(script("C") + refusal), &named), ["link-cluster.A.C [] A"]);
+}
+
+#[test]
+fn a_cluster_sender_has_the_limits_of_the_own_receiver() {
+    let script = "DEFINE CHANNEL(TO.B) CHLTYPE(CLUSSDR) CLUSTER(C) CONNAME(b)\nDEFINE CHANNEL(TO.A) CHLTYPE(CLUSRCVR) CLUSTER(C)";
+    let is_limited =
+        |script: &str| tables(&mqsc(script, &options()).unwrap()).contains("rights = \"granted\"");
+    assert!(!is_limited(script) && is_limited(&format!("{script} MCAUSER('app')")));
+}
+
+#[test]
+fn any_restriction_turns_authentication_on() {
+    let administrators = |script: &str| {
+        let config = checked(&mqsc(script, &options()).unwrap());
+        config.users.iter().map(|user| format!("{} {:?}", user.name, user.groups)).collect::<Vec<_>>()
+    };
+    assert_eq!(administrators("DEFINE QLOCAL(Q)"), [""; 0]);
+    for script in [
+        RECORD,
+        BACKSTOP,
+        "SET AUTHREC OBJTYPE(QMGR) GROUP('apps') AUTHADD(CONNECT)",
+        "ALTER AUTHINFO(SYSTEM.DEFAULT.AUTHINFO.IDPWOS) AUTHTYPE(IDPWOS) CHCKCLNT(REQUIRED)",
+        "DEFINE AUTHINFO(OS) AUTHTYPE(IDPWOS) CHCKLOCL(REQDADM)",
+        "ALTER QMGR CONNAUTH(ELSEWHERE)",
+    ] {
+        assert_eq!(administrators(script), ["postroad [\"admin\"]"], "{script}");
+    }
+    proves("IMP-9");
+}
+
+#[test]
+fn records_of_the_queue_manager_count_for_users_and_groups() {
+    let script = "SET AUTHREC OBJTYPE(QMGR) GROUP('temps') AUTHRMV(CONNECT)\n\
+                  SET AUTHREC OBJTYPE(QMGR) PRINCIPAL('watcher') AUTHADD(CONNECT,INQ,DSP,CHG)";
+    let expected = [
+        "deny connect group:temps",
+        "allow view user:watcher",
+        "deny view > user:watcher",
+        "deny view topic SYSTEM.BASE.TOPIC user:watcher",
+    ];
+    assert_eq!(access(script), expected);
+    let imported = mqsc(script, &options()).unwrap();
+    assert_eq!(imported.account.of(Fate::Missing).map(|entry| &entry.parts).collect::<Vec<_>>(), ["CHG"]);
+    proves("IMP-6");
+}
+
+#[test]
+fn a_certificate_does_not_replace_a_required_password() {
+    let channel = format!("{TLS_CHANNEL}\n{}", peer_rule("CN=bob", "MCAUSER('app') CHCKCLNT(REQUIRED)"));
+    assert!(access(&channel).contains(&"bob by password".to_owned()));
+    assert!(tables(&mqsc(&channel, &options()).unwrap()).contains("\"required-with-password\""));
 }
 
 const TLS_CHANNEL: &str = "DEFINE CHANNEL(A) CHLTYPE(SVRCONN) SSLCIPH(ANY_TLS12)";
@@ -167,17 +254,6 @@ fn a_blocked_user_cannot_log_in_by_certificate() {
     let open = format!("{TLS_CHANNEL}\n{}", peer_rule("CN=alice", "USERSRC(CHANNEL)"));
     assert!(admits_certificate(&open, "alice"));
     assert!(!admits_certificate(&(open + "SET CHLAUTH(A) TYPE(BLOCKUSER) USERLIST('alice')"), "alice"));
-}
-
-#[test]
-fn a_server_channel_creates_no_administrator() {
-    let script = "DEFINE QLOCAL(X) USAGE(XMITQ)\nDEFINE CHANNEL(OUT) CHLTYPE(SVR) XMITQ(X)\n\
-                  DEFINE CHANNEL(IN) CHLTYPE(RCVR) MCAUSER('nobody')\n";
-    assert_eq!(access(script), ["link-mqm by password"]);
-    assert_eq!(
-        access(&format!("{script}DEFINE CHANNEL(OPEN) CHLTYPE(RCVR)")),
-        ["link-mqm by password in admin"]
-    );
 }
 
 #[test]

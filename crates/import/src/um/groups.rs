@@ -89,7 +89,7 @@ impl Importer<'_> {
             named.for_each(|it| users.entry(&it.user).or_default().push(group_name(group)));
         }
         for (name, groups) in users.into_iter().filter(|(name, _)| *name != ADMINISTRATOR) {
-            self.out.password_user(name).set("groups", groups);
+            self.out.password_user(name, &groups);
             self.needs_logins = true;
         }
     }

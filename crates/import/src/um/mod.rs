@@ -144,10 +144,9 @@ impl Importer<'_> {
             self.out.http_listener();
         }
         if self.needs_logins {
-            let user = self.out.add(Head::User).comment(
+            self.out.administrator(ADMINISTRATOR).comment(
                 "The administrator. Realm exports contain no passwords: create other users with 'postroad user create'.",
             );
-            user.set("name", ADMINISTRATOR).set("password_file", format!("secrets/{ADMINISTRATOR}"));
         }
     }
 

@@ -30,7 +30,9 @@ fn moved(name: &str, other: &str, port: u16, other_port: u16) -> Broker {
     let written = std::fs::read_to_string(&config).unwrap();
     std::fs::write(&config, written.replace("127.0.0.1:8161", &format!("127.0.0.1:{http}"))).unwrap();
     std::fs::create_dir(folder.path().join("secrets")).unwrap();
-    std::fs::write(folder.path().join("secrets/postroad"), "s3cret").unwrap();
+    for user in ["postroad".to_owned(), format!("link-{name}.{other}"), format!("link-{other}.{name}")] {
+        std::fs::write(folder.path().join("secrets").join(user), "s3cret").unwrap();
+    }
     Broker::in_folder(folder, String::new(), port, http)
 }
 
