@@ -75,13 +75,8 @@ pub(super) fn import(text: &str, options: &Options) -> Result<Imported, Fault> {
     let mut accountant = Accountant::default();
     if let Some(line) = script.unread {
         let note = "like runmqsc, the importer stops at END: remove END to import the rest";
-        accountant.note(
-            &Subject { line, name: "the text after END".to_owned() },
-            line,
-            "",
-            Fate::Missing,
-            note,
-        );
+        let subject = Subject { line, name: "the text after END".to_owned() };
+        accountant.note(&subject, line, "", Fate::Missing, note);
     }
     let (mut objects, mut records, mut started) = (Objects::default(), Vec::new(), BTreeMap::new());
     let mut rules = Vec::new();

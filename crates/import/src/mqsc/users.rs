@@ -144,7 +144,7 @@ impl Importer {
             ),
             _ => (
                 Fate::Changed,
-                "the peer's [[user]] gets this identity's authority records: add that user's groups",
+                "the peer's user gets this identity's authority records: add that user's groups",
             ),
         };
         self.value(object, "MCAUSER", fate, note);
