@@ -176,19 +176,22 @@ pub(super) async fn invite(app: App, _: NoParams, JsonBody(mut body): JsonBody) 
         );
     }
     let (from, (password, kept), until) = (app.info.name.clone(), make(), since_1970() + VALID_MS);
-    let change = app.admin.change().await;
-    let user = user_of(&change, &to).await?.ok_or_else(|| {
+    let taken = || {
         let text = format!(
             "user '{to}' already exists and is not a broker account: an invitation would replace its password"
         );
         ApiError::coded(Code::NameTaken, &to, text)
-    })?;
+    };
+    if let Some(grant) = &grant {
+        user_of(&app.admin.change().await, &to).await?.ok_or_else(taken)?;
+        // First, so that a site whose user was deleted is never without its permissions.
+        grant.apply(&app).await?;
+    }
+    let change = app.admin.change().await;
+    let user = user_of(&change, &to).await?.ok_or_else(taken)?;
     let user = UserSettings { password: kept, invited_until: until, ..user };
     let view = change.ask(ask::put_definition(to.clone(), user.wrap())).await?;
     follow(&app.admin, &app.info.logins).await?;
-    if let Some(grant) = &grant {
-        grant.apply(&app).await?;
-    }
     let without = "has only the permissions that ACL entries grant it: add permissions with --allow send,receive or 'postroad \
          authority create'";
     let rights = Grant::told(grant.as_ref(), &app, &to, without);
