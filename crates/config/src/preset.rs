@@ -93,7 +93,7 @@ impl Preset {
 /// Writes settings over a table, and keeps its comments. A table of a list replaces the keys of the one with its address.
 fn overlay(table: &mut Table, settings: &Value) {
     for (key, value) in settings.as_object().into_iter().flatten() {
-        if let Value::Array(items) = value {
+        if let Some(items) = value.as_array().filter(|items| items.iter().all(Value::is_object)) {
             let list = table.entry(key).or_insert_with(|| Item::ArrayOfTables(ArrayOfTables::new()));
             list.as_array_of_tables_mut().into_iter().for_each(|list| overlay_list(list, items));
         } else if value.is_object() {
