@@ -44,7 +44,8 @@ def launch(broker, *words, **variables):
 
 
 def urls(broker):
-    return [f"{scheme}://127.0.0.1:{port}" for scheme, port in (("amqp", broker.amqp_port), ("mqtt", broker.mqtt_port), ("http", broker.http_port))]
+    ports = {"amqp": broker.amqp_port, "mqtt": broker.mqtt_port, "http": broker.http_port}
+    return [f"{scheme}://127.0.0.1:{port}" for scheme, port in ports.items()]
 
 
 def serve(broker, *words, **variables):

@@ -72,7 +72,7 @@ impl Importer {
                     let parts = [
                         Some(channel.name.as_str()),
                         broker.as_deref().filter(|_| callers.len() > 1),
-                        Some(identity.as_str()).filter(|_| identities.len() > 1),
+                        (identities.len() > 1).then_some(identity.as_str()),
                     ];
                     let user = user_of(&parts.into_iter().flatten().collect::<Vec<_>>().join("-"));
                     let (broker, has_topics) = (broker.as_deref(), channel.has_topics);
