@@ -124,7 +124,7 @@ test('an archive join to another broker is created with its options', options, a
   const join = await eventually('the join', archive);
   assert.equal(join.archive, true);
   await take(network.sites.munich, 'audit', 1);
-  await network.sites.hamburg.rest('DELETE', `/joins/${encodeURIComponent(join.name)}`);
+  await network.sites.hamburg.rest('DELETE', `/joins/${encodeURIComponent(join.name)}?discard=true`);
   proves('JOIN-12');
 });
 

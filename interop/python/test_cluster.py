@@ -184,7 +184,7 @@ def test_clusters_are_joined_as_brokers_are(make_cluster):
     assert [message.body for message in at_y.contents("orders")] == list(range(1, 501))
     publish(at_y, "orders", [0])
     assert at_x.depth("orders") == 500
-    at_x.api.must("DELETE", "joins", join)
+    at_x.api.must("DELETE", "joins", join, query="?discard=true")
     publish(at_x, "orders", [501])
     assert (at_x.depth("orders"), at_y.depth("orders"), at_x.link_state("Y")) == (501, 501, "running")
     assert at_x.cli("join", "create", "orders", "theirs@Y").returncode == 0

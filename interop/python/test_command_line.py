@@ -108,8 +108,8 @@ def test_definitions_by_command_line(broker):
     broker.connect().sender("c", capability="topic").send("one")
     assert "one" in must(broker.cli("channel", "browse", "c"))
     must(broker.cli("channel", "purge", "c", "--all"))
-    must(broker.cli("join", "delete", "c->q"))
-    must(broker.cli("named-object", "delete", "c", "d"))
+    must(broker.cli("join", "delete", "c->q", "--discard"))
+    must(broker.cli("named-object", "delete", "c", "d", "--discard"))
     must(broker.cli("channel", "delete", "c"))
     assert broker.api.must("GET", "channels")["items"] == []
 

@@ -38,8 +38,6 @@ class Holder:
 
     edits = ("remove", "rename", "widen", "narrow")
     mqsc = None
-    # The member of its view with the messages that deleting it by name gives up. Other kinds need a flag.
-    gives_up = None
 
     def __init__(self, site, number, edit):
         self.site, self.id, self.edit = site, f"h{number:03}", edit
@@ -90,7 +88,7 @@ class Channel(Queue):
 
 
 class NamedObject(Holder):
-    noun, address, gives_up = "named-object", "channel://{}-in", "backlog"
+    noun, address = "named-object", "channel://{}-in"
 
     def __init__(self, *arguments):
         super().__init__(*arguments)
@@ -113,7 +111,7 @@ class NamedObject(Holder):
 class Join(Holder):
     """Its destination is full."""
 
-    noun, address, gives_up = "join", "channel://{}-in", "lag_events"
+    noun, address = "join", "channel://{}-in"
 
     def surroundings(self):
         return table("channel", f"{self.id}-in", retention="interest") + table("queue", self.id, capacity=1)
@@ -142,7 +140,7 @@ class RemoteJoin(Join):
 
 
 class Link(RemoteJoin):
-    noun, address, gives_up, edits = "link", "{}-out@far", None, ("remove",)
+    noun, address, edits = "link", "{}-out@far", ("remove",)
 
     def settings(self, edit):
         return {"to": "far", "address": [self.site.far.url], "enabled": False, "backoff": BACKOFF}
@@ -153,7 +151,7 @@ class Link(RemoteJoin):
 
 
 class TopicBridge(RemoteJoin):
-    noun, address, gives_up = "bridge", "topic://{}/eu/1", None
+    noun, address = "bridge", "topic://{}/eu/1"
 
     def rule(self, edit):
         return {"from": f"topic://{self.id}/" + {"widen": "#", "narrow": "eu/2/#"}.get(edit, "eu/#")}
@@ -293,8 +291,6 @@ class Site:
         if holder.edit != "remove":
             assert api.call("PATCH", *holder.path, body=holder.settings(holder.edit)).code in (None, "WOULD_DISCARD")
             return
-        if holder.gives_up:
-            holder.discarded = api.must("GET", *holder.path)[holder.gives_up]
         if route == "rest":
             api.call("DELETE", *holder.path)
         elif route == "command":
@@ -303,7 +299,7 @@ class Site:
             subprocess.run(
                 [BINARY, "mqsc", "--url", self.broker.url], input=holder.mqsc.format(holder.id), text=True, timeout=60, check=False
             )
-        assert api.call("GET", *holder.path).status == (200 if holder.noun in ("queue", "channel", "bridge") else 404)
+        assert api.call("GET", *holder.path).status == (404 if holder.noun in ("subscription", "link") else 200)
 
     def play(self, route):
         edits = [

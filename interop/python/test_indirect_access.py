@@ -232,6 +232,6 @@ def test_a_recreated_user_inherits_no_network_subscription(site):
     site.api.must("PUT", "users", "jo", body={"password": "p", "groups": []})
     with pytest.raises(Refused, match="belongs to another user"):
         subscribe()
-    site.api.must("DELETE", "subscriptions", "private/+", "client:laptop", "mail")
+    site.api.must("DELETE", "subscriptions", "private/+", "client:laptop", "mail", query="?discard=true")
     subscribe()
     subscribe()

@@ -152,14 +152,14 @@ def test_rest_command_line_and_file_make_the_same_join(broker):
 
     broker.join("a", "b", filter="x = 1", max_hops=4, propagate_purge=True)
     shown.append(comparable(broker.show_join("a->b")))
-    broker.api.must("DELETE", "joins", "a->b")
+    broker.api.must("DELETE", "joins", "a->b", query="?discard=true")
     assert joins(broker) == []
 
     made = broker.cli("join", "create", "a", "b", "--filter", "x = 1", "--max-hops", "4", "--propagate-purge")
     assert made.returncode == 0, made.stderr
     assert "a->b" in made.stdout
     shown.append(comparable(json.loads(broker.cli("join", "show", "a->b", "--json").stdout)))
-    assert broker.cli("join", "delete", "a->b").returncode == 0
+    assert broker.cli("join", "delete", "a->b", "--discard").returncode == 0
     assert joins(broker) == []
 
     broker.configure('[[channel]]\nname = "a"\n[[channel]]\nname = "b"\n'
@@ -167,7 +167,7 @@ def test_rest_command_line_and_file_make_the_same_join(broker):
     broker.restart("stop")
     shown.append(comparable(broker.show_join("a->b")))
     assert shown[0] == shown[1] == shown[2]
-    broker.api.must("DELETE", "joins", "a->b")
+    broker.api.must("DELETE", "joins", "a->b", query="?discard=true")
     assert joins(broker) == []
     proves("JOIN-4")
 
@@ -236,14 +236,14 @@ def test_one_and_the_same_join_is_made_and_deleted_by_every_face(make_broker):
     broker.api.must("PUT", "joins", "j", body=settings)
     by_rest = shown()
     assert {name: by_rest[name] for name in settings} == settings
-    broker.api.must("DELETE", "joins", "j")
+    broker.api.must("DELETE", "joins", "j", query="?discard=true")
     nothing_left()
 
     options = ("--name", "j", "--filter", "x = 1", "--max-hops", "3")
     made = broker.cli("join", "create", "a", "q", *options)
     assert made.returncode == 0, made.stderr
     assert shown() == by_rest
-    assert broker.cli("join", "delete", "j").returncode == 0
+    assert broker.cli("join", "delete", "j", "--discard").returncode == 0
     nothing_left()
 
     broker.configure(channel + join)

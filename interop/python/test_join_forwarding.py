@@ -141,7 +141,7 @@ def test_a_deleted_join_carries_nothing_more(broker):
     name = broker.join("a", "b")
     publisher(broker).send("before")
     assert broker.stored("a", "b") == [1, 1]
-    broker.api.must("DELETE", "joins", name)
+    broker.api.must("DELETE", "joins", name, query="?discard=true")
     publisher(broker).send("after")
     assert broker.stored("a", "b") == [2, 1]
     proves("joins:D1", "DEL-1")
@@ -153,7 +153,7 @@ def test_deleting_a_join_with_a_backlog_tells_how_much_is_left(broker):
     drained = broker.join("a", "c", enabled=False)
     publisher(broker).send_all(range(50))
     assert broker.show_join(left)["lag_events"] == 50
-    answer = broker.cli("join", "delete", left)
+    answer = broker.cli("join", "delete", left, "--discard")
     assert answer.returncode == 0, answer.stderr
     assert "50" in answer.stdout
     assert broker.cli("join", "delete", drained, "--drain").returncode == 0
@@ -167,7 +167,7 @@ def test_a_join_made_again_from_the_beginning_adds_no_duplicates(broker):
     name = broker.join("a", "b")
     publisher(broker).send_all(range(10))
     assert broker.stored("b") == [10]
-    broker.api.must("DELETE", "joins", name)
+    broker.api.must("DELETE", "joins", name, query="?discard=true")
     broker.join("a", "b", start="all")
     assert broker.stored("a", "b") == [10, 10]
     assert broker.show_join(name)["duplicate_total"] == 10

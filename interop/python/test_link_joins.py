@@ -94,7 +94,7 @@ def test_a_deleted_join_says_what_the_other_broker_will_not_get(pair):
         a.join("source", f"{name}@B", name, via="tcp")
     publisher(a, "source").send_all(range(50), durable=True)
     eventually(lambda: a.link_state("tcp") != "running")
-    answer = a.cli("join", "delete", "left")
+    answer = a.cli("join", "delete", "left", "--discard")
     assert (answer.returncode, "50 not forwarded" in answer.stdout) == (0, True), answer.stdout + answer.stderr
     a.line.up()
     answer = a.cli("join", "delete", "drained", "--drain")
@@ -204,7 +204,7 @@ def test_example_programs_make_and_delete_the_same_join_as_operators_do(pair):
 
     by_rest = shown()
     assert (by_rest["filter"], by_rest["destination"]) == ("x = 1", "eu@B")
-    a.api.must("DELETE", "joins", "eu")
+    a.api.must("DELETE", "joins", "eu", query="?discard=true")
     made = example(a, "python3", "join.py", "make", "eu", "eu@B", "--filter", "x = 1", "--name", "eu")
     assert (made.stdout, made.stderr) == ("made eu\n", "")
     assert shown() == by_rest
@@ -219,7 +219,7 @@ def test_example_programs_make_and_delete_the_same_join_as_operators_do(pair):
 
     assert a.cli("join", "create", "eu", "eu@B", "--name", "eu", "--filter", "x = 1").returncode == 0
     assert shown() == by_rest
-    assert a.cli("join", "delete", "eu").returncode == 0 and gone()
+    assert a.cli("join", "delete", "eu", "--discard").returncode == 0 and gone()
 
     a.configure(file)
     assert json.loads(a.cli("config", "reload", "--json").stdout or "{}") is not None

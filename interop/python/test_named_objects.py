@@ -250,7 +250,7 @@ def test_an_object_collects_while_nobody_is_there(c):
     publish(c, 2, durable=True)
     shown = c.show_object("c", "d")
     assert (shown["consumers"], shown["backlog"]) == (0, 2)
-    c.api.must("DELETE", "channels", "c", "named-objects", "d")
+    c.api.must("DELETE", "channels", "c", "named-objects", "d", query="?discard=true")
     eventually(lambda: c.depth("c"), 0)
     assert c.api.call("GET", "channels", "c", "named-objects", "d").code == "OBJECT_NOT_FOUND"
     proves("NO-6", "OP-6")

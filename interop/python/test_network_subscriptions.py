@@ -67,7 +67,7 @@ def test_an_operator_deletes_a_subscription_at_any_broker(line):
     line["A"].connect("gone").receiver("net/gone/#", capability="topic", name="s", durable=True).detach()
     await_subscriptions(line, "net/gone/#")
     publish(line["C"], "net/gone/x", "dropped")
-    deleted = line["C"].cli("named-object", "delete", "net/gone/#", "s", "--owner", "client:gone", "--force")
+    deleted = line["C"].cli("named-object", "delete", "net/gone/#", "s", "--owner", "client:gone", "--force", "--discard")
     assert deleted.returncode == 0, deleted.stderr
     await_subscriptions(line, "net/gone/#", 0)
 

@@ -305,8 +305,8 @@ def test_a_channel_name_does_not_open_a_subscription_to_a_similar_topic(make_sit
         for name, topic in [("own", "pay/x"), ("foreign", "/pay/x")]:
             client.receiver(topic, capability="topic", name=name, durable=True).detach()
     assert site.app.call("DELETE", "subscriptions", "/pay/x", "client:other", "foreign").status == 403
-    site.app.must("DELETE", "subscriptions", "pay/x", "client:other", "own")
-    site.api.must("DELETE", "subscriptions", "/pay/x", "client:other", "foreign")
+    site.app.must("DELETE", "subscriptions", "pay/x", "client:other", "own", query="?discard=true")
+    site.api.must("DELETE", "subscriptions", "/pay/x", "client:other", "foreign", query="?discard=true")
 
 
 def test_a_denied_queue_pattern_covers_internal_queues(make_site):

@@ -51,8 +51,10 @@ def test_each_row_is_shown_browsed_purged_and_deleted_under_its_name(subscribed)
 
 
 def test_a_backlog_is_not_deleted_by_its_name_alone(subscribed):
-    assert "--owner" in subscribed.cli("subscription", "delete", "object").stderr
+    assert "WOULD_DISCARD" in subscribed.cli("subscription", "delete", "object").stderr
     assert "object" in [row["name"] for row in rows(subscribed)]
+    run(subscribed, "subscription", "delete", "object", "--discard")
+    assert "object" not in [row["name"] for row in rows(subscribed)]
 
 
 def test_explain_names_each_receiver(subscribed):

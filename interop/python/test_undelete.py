@@ -127,7 +127,8 @@ def test_events_that_wait_for_a_link_go_only_with_discard(broker):
     broker.join("orders", "copy@B")
     broker.connect().sender("orders").send("waits")
     eventually(lambda: broker.depth("orders"), 0)
-    assert "for other brokers (1)" in broker.cli("channel", "delete", "orders", "--cascade").stderr
+    refusal = broker.cli("channel", "delete", "orders", "--cascade").stderr
+    assert "CHANNEL_NOT_EMPTY" in refusal and "1 message of 'orders::" in refusal
 
 
 def test_a_client_that_subscribed_again_loses_no_backlog(broker):

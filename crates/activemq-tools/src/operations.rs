@@ -166,7 +166,7 @@ impl<B: Backend> Call<'_, B> {
         }
         let owner = subscription.figures.client_id.clone();
         self.backend
-            .ask(ask::delete_object(subscription.channel.clone(), Some(owner), name.clone(), false))
+            .ask(ask::delete_object(subscription.channel.clone(), Some(owner), name.clone(), false, true))
             .await?;
         Ok(Some(Value::Null))
     }

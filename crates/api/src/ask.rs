@@ -80,8 +80,8 @@ table! {
     String = Response::Deleted { name } => name, {
         delete_store(kind: StoreKind, name: String, cascade: bool, force: bool, discard: bool) =>
             DeleteStore { kind, name, cascade, force, discard };
-        delete_object(channel: String, owner: Option<String>, name: String, force: bool) =>
-            DeleteObject { channel, owner, name, force };
+        delete_object(channel: String, owner: Option<String>, name: String, force: bool, discard: bool) =>
+            DeleteObject { channel, owner, name, force, discard };
         delete_definition(noun: Noun, name: String) => DeleteDefinition { noun, name };
         delete_bridge(name: String, on_loss: OnLoss) => Plan(PlanRequest::Bridge(name, None, on_loss));
         forget_deleted(number: u64) => Console(ConsoleRequest::Deleted(DeletedRequest::Forget { number }));
@@ -144,7 +144,7 @@ table! {
         page_joins(store: Option<String>, after: Option<String>, limit: usize) => PageJoins { store, after, limit };
     }
     (String, u64) = Response::JoinDeleted { name, not_forwarded } => (name, not_forwarded), {
-        delete_join(name: String, drain: bool) => DeleteJoin { name, drain };
+        delete_join(name: String, drain: bool, discard: bool) => DeleteJoin { name, drain, discard };
     }
     DefinitionView = Response::Definition(view) => *view, {
         put_definition(name: String, definition: Definition) => PutDefinition { name, definition };

@@ -327,6 +327,8 @@ pub enum Request {
         name: String,
         /// An attached consumer is detached; else it is a reason to refuse.
         force: bool,
+        /// Its backlog is deleted; else that is a reason to refuse.
+        discard: bool,
     },
     /// Changes a named object.
     ChangeObject {
@@ -402,6 +404,8 @@ pub enum Request {
         name: String,
         /// Forward the backlog first.
         drain: bool,
+        /// A backlog that is not forwarded is deleted; else that is a reason to refuse.
+        discard: bool,
     },
     /// Pauses or resumes a join.
     EnableJoin {

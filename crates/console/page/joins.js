@@ -1,5 +1,5 @@
 // Joins: what goes where; what if I add one? The form can do all that the mouse can.
-import { ask, askAll, post, segment, useLive, useRights } from './api.js';
+import { ask, askAll, post, query, segment, useLive, useRights } from './api.js';
 import { useParameter, useRested } from './controls.js';
 import { findStores, StoreChoice } from './stores.js';
 import { Command, count, Fault, Field, Head, html, line, Mark, Nothing, plural, State, Sure, useAction, word } from './parts.js';
@@ -62,7 +62,7 @@ function OneJoin({ join, onDone, onClose }) {
     <dl class="lined"><dt>Forwarded</dt><dd>${count(join.forwarded_total)}</dd><dt>Filtered out</dt><dd>${count(join.filtered_total)}</dd><dt>Duplicates</dt><dd>${count(join.duplicate_total)}</dd></dl>
     ${manage && html`<div class="sheet lined">${action.said}<div class="buttons"><button class="btn main" disabled=${action.busy}>Save</button>
       <button type="button" class="btn" onClick=${() => action.run(() => post(`${path}/${paused ? 'resume' : 'pause'}`, {}, at), paused ? 'Join resumed.' : 'Join paused. Events wait until it is resumed.')}>${paused ? 'Resume' : 'Pause'}</button>
-      <${Sure} label="Delete" question="Delete this join?" yes="Delete" onYes=${() => action.run(async () => { await ask(path, { at, method: 'DELETE' }); onClose() }, 'Deleted.')}/></div></div>`}</form>`;
+      <${Sure} label="Delete" question=${join.lag_events > 0 ? `Delete this join and discard ${plural(join.lag_events, 'waiting event')}?` : 'Delete this join?'} yes="Delete" onYes=${() => action.run(async () => { await ask(query(path, { discard: join.lag_events > 0 }), { at, method: 'DELETE' }); onClose() }, 'Deleted.')}/></div></div>`}</form>`;
 }
 
 export function Joins({ brokers }) {

@@ -46,7 +46,8 @@ const NewSubscription = ({ at, onDone, onClose }) =>
  */
 function deletionPath(s) {
   const isDefinition = s.topics?.to && s.owner === 'native' && ['operator', 'configuration'].includes(s.created_by);
-  return isDefinition ? `/subscriptions/${segment(s.name)}` : pathOf(s);
+  // The question names the backlog. If it names none, the broker refuses to discard one.
+  return isDefinition ? `/subscriptions/${segment(s.name)}` : query(pathOf(s), { discard: s.backlog > 0 });
 }
 
 /** @param {Subscription} s */

@@ -425,7 +425,7 @@ impl Session {
             "the close option does not apply to this subscription",
         )?;
         match &subscription.kind {
-            Kind::Defined(name) if removes => subscriptions::delete(&self.client, name).await?,
+            Kind::Defined(name) if removes => subscriptions::delete(&self.client, name, true).await?,
             Kind::Managed(None) if let Some(queue) = self.objects.get_mut(&subscription.queue) => {
                 queue.end_subscription().await;
             }

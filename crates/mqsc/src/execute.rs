@@ -30,7 +30,7 @@ pub async fn execute(client: &Client, command: &Command) -> Result<Reply> {
             if command.verb == Verb::Define { "defined" } else { "altered" }
         }
         Verb::Delete if kind == Kind::Subscription => {
-            subscriptions::delete(client, name).await.map(|()| "deleted")?
+            subscriptions::delete(client, name, command.has("PURGE")).await.map(|()| "deleted")?
         }
         Verb::Delete => {
             let query = if command.has("PURGE") { "?discard=true" } else { "" };

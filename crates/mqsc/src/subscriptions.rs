@@ -137,11 +137,11 @@ pub(crate) async fn change(client: &Client, name: &str, held: Json, patch: &Json
 /// Deletes a subscription of either kind.
 ///
 /// # Errors
-/// There is none of that name, it is in use, or the connection has failed.
-pub async fn delete(client: &Client, name: &str) -> Result<()> {
+/// There is none of that name, it is in use, it has a backlog and `discard` is not set, or the connection has failed.
+pub async fn delete(client: &Client, name: &str, discard: bool) -> Result<()> {
     let own = match matching(client, name).await?.pop() {
         Some(Subscription { to: None, topic, .. }) => {
-            format!("{}/global/{}", path("subscriptions", &topic), percent_encoded(name))
+            format!("{}/global/{}?discard={discard}", path("subscriptions", &topic), percent_encoded(name))
         }
         _ => path("subscriptions", name),
     };

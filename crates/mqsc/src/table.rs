@@ -120,7 +120,7 @@ pub(crate) struct Changes {
 fn is_option(command: &Command, keyword: &str, value: Option<&str>) -> bool {
     match (command.verb, keyword, value) {
         (Define, "REPLACE" | "NOREPLACE", None) | (Define, "LIKE", Some(_)) | (Alter, "FORCE", None) => true,
-        (Delete, "PURGE" | "NOPURGE", None) => command.kind == Local,
+        (Delete, "PURGE" | "NOPURGE", None) => matches!(command.kind, Local | Kind::Subscription),
         (Suspend | Resume, "CLUSTER" | "CLUSNL", Some(_))
         | (Suspend | Stop, "MODE", Some("QUIESCE"))
         | (Stop, "MODE", Some("FORCE" | "TERMINATE"))

@@ -220,7 +220,7 @@ class Broker:
         with Client(self.amqp_port, host=self.machine.host) as client:
             messages = client.receiver(f"{channel}::{name}").drain(5000)
             client.close()
-        self.api.must("DELETE", "channels", channel, "named-objects", name, query="?force=true")
+        self.api.must("DELETE", "channels", channel, "named-objects", name, query="?force=true&discard=true")
         return messages
 
     def settled(self):

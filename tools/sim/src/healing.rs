@@ -89,7 +89,7 @@ fn mend(world: &mut World) {
     for join in world.ledger.joins.values() {
         let name = join.name.clone();
         requests.push(if world.ledger.named(&join.settings.destination).is_none() {
-            Request::DeleteJoin { name, drain: false }
+            Request::DeleteJoin { name, drain: false, discard: true }
         } else {
             let settings = JoinSettings { enabled: true, ..join.settings.clone() };
             Request::AlterJoin { name, settings }

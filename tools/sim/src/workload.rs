@@ -465,11 +465,11 @@ fn delete(world: &mut World, names: &mut Catalogue) -> Option<Request> {
         }
         2 if !names.objects.is_empty() => {
             let (channel, name) = names.objects.swap_remove(random.index(names.objects.len()));
-            Some(Request::DeleteObject { channel, owner: None, name, force: true })
+            Some(Request::DeleteObject { channel, owner: None, name, force: true, discard: true })
         }
         _ if !names.joins.is_empty() => {
             let (name, _) = names.joins.swap_remove(random.index(names.joins.len()));
-            Some(Request::DeleteJoin { name, drain: random.one_in(2) })
+            Some(Request::DeleteJoin { name, drain: random.one_in(2), discard: true })
         }
         _ => None,
     }

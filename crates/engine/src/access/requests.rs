@@ -155,7 +155,7 @@ impl Operator<'_> {
                 self.need(Manage, &Subject::Broker)?;
                 self.delete(&Thing { noun: *noun, name: name.clone() })
             }
-            R::DeleteJoin { name, drain: false } => {
+            R::DeleteJoin { name, drain: false, .. } => {
                 self.delete(&Thing { noun: Noun::Join, name: name.clone() })
             }
             R::DeleteJoin { .. } | R::EnableJoin { .. } | R::EnableBridge { .. } | R::Link { .. } => {

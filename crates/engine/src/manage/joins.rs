@@ -1,13 +1,15 @@
 //! Joins for operators (JOIN-2 to JOIN-9, FIL-4, DEL-1, DEL-2).
 
-use crate::admin::{JoinCounters, JoinView, Response};
+use crate::admin::{JoinCounters, JoinView, Response, Thing};
 use crate::broker::Broker;
 use crate::channel::named_object::made_by_text;
 use crate::channel::reader::Position;
 use crate::client::consume::parse_selector;
+use crate::definition::holdings::Holder;
 use crate::join::Join;
-use crate::join::forward::{join_backlog, stands_by};
+use crate::join::forward::stands_by;
 use crate::join::lifecycle::record_altered;
+use crate::manage::plan;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
@@ -55,6 +57,7 @@ pub(super) fn delete_join(
     reply: u64,
     name: &str,
     drain: bool,
+    discard: bool,
 ) -> Result<Option<Response>, Refusal> {
     let key = join_key(&broker.storage.state, name)?;
     definition::check_changeable(&broker.storage.state, Noun::Join, name)?;
@@ -62,6 +65,12 @@ pub(super) fn delete_join(
         broker.storage.drain_join(key, reply)?;
         return Ok(None);
     }
+    plan::check_command(
+        broker,
+        &Thing { noun: Noun::Join, name: name.to_owned() },
+        &[Holder::Join(key)],
+        discard,
+    )?;
     let not_forwarded = broker.delete_join_now(key);
     Ok(Some(Response::JoinDeleted { name: name.to_owned(), not_forwarded }))
 }
@@ -159,22 +168,12 @@ pub(super) fn alter_join(
     settings.start = held.start;
     check_role(&storage.state, name, join.source, &settings)?;
     if settings.role == JoinRole::Standby && held.role != JoinRole::Standby {
-        check_no_backlog(&storage.state, key, "delete the join")?;
+        plan::check_standby(&storage.state, key)?;
     }
     let filter = parse_selector(settings.filter.as_deref())?;
     settings.filter = filter.map(|filter| filter.source().to_owned());
     record_altered(storage, key, settings);
     join_response(&storage.state, key, false)
-}
-
-/// Refuses a change that would drop a join's backlog as a side effect. `remedy` says how to give the backlog up.
-pub(super) fn check_no_backlog(state: &State, key: JoinKey, remedy: &str) -> Result<(), Refusal> {
-    let (name, backlog) = (&state.joins[&key].name, join_backlog(state, key));
-    if backlog == 0 {
-        return Ok(());
-    }
-    let text = format!("join '{name}' has yet to forward {backlog} events: wait until it has, or {remedy}");
-    Err(Refusal::new(Code::WouldDiscard, name, text))
 }
 
 /// Brings source and destination into the one form in which they are held and compared, so that what made a join

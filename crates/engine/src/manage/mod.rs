@@ -161,8 +161,8 @@ fn carry_out(
         Request::PageObjects { query, after, limit } => {
             return object_pages::page(engine, reply, query, after.as_deref(), limit);
         }
-        Request::DeleteObject { channel, owner, name, force } => {
-            objects::delete_object(broker, &channel, owner, &name, force)?
+        Request::DeleteObject { channel, owner, name, force, discard } => {
+            objects::delete_object(broker, &channel, owner, &name, force, discard)?
         }
         Request::ChangeObject { channel, owner, name, change } => {
             return object_changes::change_object(broker, reply, &channel, owner, &name, change);
@@ -193,7 +193,9 @@ fn carry_out_for_definitions(
         }
         Request::AlterJoin { name, settings } => joins::alter_join_asked(engine.storage(), &name, settings)?,
         Request::ShowJoin { name } => joins::show_join(engine.state(), &name)?,
-        Request::DeleteJoin { name, drain } => return joins::delete_join(broker, reply, &name, drain),
+        Request::DeleteJoin { name, drain, discard } => {
+            return joins::delete_join(broker, reply, &name, drain, discard);
+        }
         Request::EnableJoin { name, enabled } => joins::switch_join(broker, &name, enabled)?,
         Request::PutDefinition { name, definition } => {
             definitions::put_definition(engine, &name, definition)?

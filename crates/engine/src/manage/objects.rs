@@ -1,14 +1,15 @@
 //! Named objects for operators.
 
 use super::stores::selection_range;
-use crate::admin::{Change, Response, Selection, StoreKind, changed};
+use crate::admin::{Change, Response, Selection, StoreKind, Thing, changed};
 use crate::broker::Broker;
 use crate::channel::backlog_count::Asked;
 use crate::channel::fanout::TOPICS;
 use crate::channel::named_object::Object;
 use crate::client::consume::parse_selector;
 use crate::definition;
-use crate::manage::stores;
+use crate::definition::holdings::Holder;
+use crate::manage::{plan, stores};
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
@@ -63,6 +64,7 @@ pub(super) fn delete_object(
     owner: Option<String>,
     name: &str,
     force: bool,
+    discard: bool,
 ) -> Result<Response, Refusal> {
     let is_native = owner.is_none();
     let key = object_key(&broker.storage.state, channel, owner, name)?;
@@ -88,6 +90,9 @@ pub(super) fn delete_object(
     {
         return Err(broker.in_use(key, consumer));
     }
+    let thing =
+        Thing { noun: if is_native { Noun::NamedObject } else { Noun::Subscription }, name: name.to_owned() };
+    plan::check_command(broker, &thing, &[Holder::Subscription(key)], discard)?;
     broker.delete_object_now(key);
     Ok(Response::Deleted { name: name.to_owned() })
 }

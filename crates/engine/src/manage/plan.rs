@@ -10,13 +10,14 @@ use crate::client::bridge_of;
 use crate::definition::bridge;
 use crate::definition::holdings::Holder;
 use crate::engine::Engine;
+use crate::join::forward::join_backlog;
 use crate::manage::configure::{self, Words};
 use crate::manage::{bridges, definitions, discards, leftovers, object_changes, stores};
 use crate::state::State;
 use crate::subscription::leftover;
 use crate::{definition, federation};
 use postroad_model::definition::{BridgeSettings, Noun, Plain};
-use postroad_model::id::StoreKey;
+use postroad_model::id::{JoinKey, StoreKey};
 use postroad_model::refusal::{Code, Refusal};
 use postroad_record::Fact;
 
@@ -178,8 +179,8 @@ impl Checker<'_> {
                 }
             }
         }
-        if let messages @ 1.. = verdict.effect.discards.iter().map(|it| it.messages).sum::<u64>() {
-            self.confirm(thing, &format!("{messages} messages"))?;
+        if !verdict.effect.discards.is_empty() {
+            self.confirm(thing, &listed(&verdict.effect.discards))?;
         }
         Ok(verdict)
     }
@@ -210,8 +211,7 @@ impl Checker<'_> {
         let consumers = store.consumers.iter().filter(|it| self.stays(**it)).count();
         stores::check_unused(state, store, &joins, consumers)?;
         if self.on_loss != OnLoss::Discard {
-            stores::check_empty(state, store)?;
-            stores::check_forwarded(state, &thing.name, &joins)?;
+            check_store_loss(state, key, &joins)?;
         }
         Ok(())
     }
@@ -227,6 +227,75 @@ impl Checker<'_> {
         !bridge.is_some_and(|name| self.removes(Noun::Bridge, name))
             && !self.state().federation.link_name(conn).is_some_and(|link| self.removes(Noun::Link, link))
     }
+}
+
+/// Checks a command that deletes these places. Its permissions were checked with the request.
+pub(super) fn check_command(
+    broker: &Broker,
+    thing: &Thing,
+    holders: &[Holder],
+    discard: bool,
+) -> Result<(), Refusal> {
+    // Counting a backlog can take long.
+    if discard {
+        return Ok(());
+    }
+    let checker = Checker { broker, by: None, on_loss: OnLoss::Refuse, removed: &Removed::new() };
+    checker.check_loss(thing, holders).map(drop)
+}
+
+/// Refuses to delete a store and its joins while they hold messages. A join's backlog can outlast the events in its source.
+pub(super) fn check_store_loss(state: &State, key: StoreKey, joins: &[JoinKey]) -> Result<(), Refusal> {
+    let store = &state.stores[key];
+    let name = &*store.name;
+    let named = stores::noun_of(store).named(name);
+    let not_empty = if store.is_queue() { Code::QueueNotEmpty } else { Code::ChannelNotEmpty };
+    let held = stores::held_by(state, store);
+    if held == 0 && state.prepared.sends_to(store) {
+        let text = format!(
+            "a prepared XA transaction has messages for {named}: commit or roll it back first, or discard the messages"
+        );
+        return Err(Refusal::new(not_empty, name, text));
+    }
+    let of_join = |join: &JoinKey| {
+        Holder::Join(*join).loss(state, &Thing { noun: Noun::Join, name: state.joins[join].name.clone() })
+    };
+    let of_joins: Vec<Discard> = joins.iter().filter_map(of_join).collect();
+    let contains =
+        format!("{named} contains {}", counted(held, if store.is_queue() { "message" } else { "event" }));
+    let text = match (held, listed(&of_joins).as_str()) {
+        (0, "") => return Ok(()),
+        (_, "") => format!("{contains}: purge it first, or use the discard option"),
+        (0, waiting) => format!(
+            "the joins of {named} have yet to forward {waiting}: wait until they have, or use the discard option"
+        ),
+        (_, waiting) => {
+            format!("{contains}, and its joins have yet to forward {waiting}: use the discard option")
+        }
+    };
+    let waits_for_link = joins.iter().any(|join| federation::join_backlog_on_link(state, *join) > 0);
+    Err(Refusal::new(if held > 0 || waits_for_link { not_empty } else { Code::WouldDiscard }, name, text))
+}
+
+/// Refuses to make a standby of a join with a backlog, which a standby skips. Events that wait for a link are still sent.
+pub(super) fn check_standby(state: &State, key: JoinKey) -> Result<(), Refusal> {
+    let (name, backlog) = (&state.joins[&key].name, join_backlog(state, key));
+    if backlog == 0 {
+        return Ok(());
+    }
+    let text =
+        format!("join '{name}' has yet to forward {backlog} events: wait until it has, or delete the join");
+    Err(Refusal::new(Code::WouldDiscard, name, text))
+}
+
+/// Names each loss with its count.
+fn listed(losses: &[Discard]) -> String {
+    let each = losses.iter().map(|it| format!("{} of '{}'", counted(it.messages, "message"), it.name));
+    each.collect::<Vec<_>>().join(", ")
+}
+
+fn counted(count: u64, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }
 
 /// Checks a step, and applies it in the same turn.

@@ -198,18 +198,12 @@ pub(super) fn delete_store(
         check_unused(&broker.storage.state, store, &joins, if force { 0 } else { store.consumers.len() })?;
     }
     let name = store.name.to_string();
-    if !discard {
-        check_empty(&broker.storage.state, store)?;
-    }
     definition::check_changeable(&broker.storage.state, noun_of(store), &name)?;
     for join in joins.iter().filter_map(|join| broker.storage.state.joins.get(join)) {
         definition::check_changeable(&broker.storage.state, Noun::Join, &join.name)?;
     }
     if !discard {
-        check_forwarded(&broker.storage.state, &name, &joins)?;
-        for &join in &joins {
-            manage::joins::check_no_backlog(&broker.storage.state, join, "confirm with --discard")?;
-        }
+        manage::plan::check_store_loss(&broker.storage.state, key, &joins)?;
     }
     super::deleted::delete(broker, key, joins);
     Ok(Response::Deleted { name })
@@ -331,44 +325,6 @@ pub(super) fn held_by(state: &State, store: &Store) -> u64 {
         .map(|queue| state.stores[queue].log.len());
     let own = store.log.len() + store.spool.len() as u64;
     shared.fold(own.max(store.arrivals.len() as u64), u64::max) + store.schedule.len()
-}
-
-/// Refuses to delete a store with messages, unless the operator says so.
-pub(super) fn check_empty(state: &State, store: &Store) -> Result<(), Refusal> {
-    let (name, count) = (&store.name, held_by(state, store));
-    let (code, noun, what) = match store.is_queue() {
-        true => (Code::QueueNotEmpty, Noun::Queue, "message"),
-        false => (Code::ChannelNotEmpty, Noun::Channel, "event"),
-    };
-    if count == 0 && state.prepared.sends_to(store) {
-        let text = format!(
-            "a prepared XA transaction has messages for {}: commit or roll it back first, or discard the messages",
-            noun.named(name)
-        );
-        return Err(Refusal::new(code, name.to_string(), text));
-    }
-    if count == 0 {
-        return Ok(());
-    }
-    let ending = if count == 1 { "" } else { "s" };
-    let text = format!(
-        "{} contains {count} {what}{ending}: purge it first, or use the discard option",
-        noun.named(name)
-    );
-    Err(Refusal::new(code, name.to_string(), text))
-}
-
-/// Refuses to delete joins whose events wait for a link: their channel may not have them any more.
-pub(super) fn check_forwarded(state: &State, name: &str, joins: &[JoinKey]) -> Result<(), Refusal> {
-    let waiting: u64 = joins.iter().map(|&join| federation::join_backlog_on_link(state, join)).sum();
-    if waiting == 0 {
-        return Ok(());
-    }
-    let text = format!(
-        "joins of '{name}' have events pending for other brokers ({waiting}): wait until they are forwarded, or discard them \
-         permanently"
-    );
-    Err(Refusal::new(Code::ChannelNotEmpty, name, text))
 }
 
 /// The kind of a store.

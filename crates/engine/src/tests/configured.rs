@@ -96,7 +96,7 @@ fn put(broker: &mut Broker, (noun, name): Thing, settings: Members) {
 fn delete(broker: &mut Broker, (noun, name): Thing) {
     let name = name.to_owned();
     let request = match noun {
-        Noun::Join => Request::DeleteJoin { name, drain: false },
+        Noun::Join => Request::DeleteJoin { name, drain: false, discard: true },
         _ => {
             let kind = StoreKind::Queue;
             Request::DeleteStore { kind, name, cascade: false, force: false, discard: false }

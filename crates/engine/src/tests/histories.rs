@@ -246,7 +246,7 @@ fn change_join(broker: &mut Broker, join: &str, what: u8) {
     let request = match what {
         0 => Request::EnableJoin { name, enabled: false },
         1 | 2 => Request::EnableJoin { name, enabled: true },
-        3 => Request::DeleteJoin { name, drain: false },
+        3 => Request::DeleteJoin { name, drain: false, discard: true },
         what => {
             let key = broker.engine.broker.storage.state.join_index.by_name.get(join);
             let Some(held) = key.and_then(|key| broker.engine.broker.storage.state.joins.get(key)) else {

@@ -380,7 +380,7 @@ fn an_object_that_goes_while_it_is_counted_is_not_shown() {
     let (channel, name) = ("c".to_owned(), "o".to_owned());
     slow.ask(1, Request::ShowObject { channel: channel.clone(), owner: None, name: name.clone() });
     slow.ask(2, Request::ListObjects { channel: Some(channel.clone()) });
-    slow.ask(3, Request::DeleteObject { channel, owner: None, name, force: false });
+    slow.ask(3, Request::DeleteObject { channel, owner: None, name, force: false, discard: true });
     while slow.work() {}
     let answer = |reply| slow.answers.iter().find(|(to, _)| *to == reply).map(|(_, answer)| answer.clone());
     assert_eq!(answer(1).unwrap().unwrap_err().code.as_str(), "OBJECT_NOT_FOUND");

@@ -614,7 +614,8 @@ fn what_waits_for_a_link_is_not_forwarded_and_a_deleted_link_catches_nothing() {
     net.cut();
     let a = &mut net.brokers[0];
     continue_with(a, "join orders->away@b\npublish orders 1 2\nview orders->away@b lag_events=2");
-    let deleted = a.ask(Request::DeleteJoin { name: "orders->away@b".into(), drain: false }).unwrap();
+    let deleted =
+        a.ask(Request::DeleteJoin { name: "orders->away@b".into(), drain: false, discard: true }).unwrap();
     assert!(matches!(deleted, Response::JoinDeleted { not_forwarded: 2, .. }), "{deleted:?}");
     a.ask(Request::DeleteDefinition { noun: Noun::Link, name: "b".into() }).unwrap();
     assert!(!a.engine.broker.storage.state.queues.contains_key("b"));

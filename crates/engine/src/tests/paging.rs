@@ -428,7 +428,7 @@ fn what_a_join_leaves_behind_is_counted_without_making_pages_hot() {
             store.log.hot_pages()
         };
         let before = hot(&broker);
-        let request = Request::DeleteJoin { name: "a->b".into(), drain: false };
+        let request = Request::DeleteJoin { name: "a->b".into(), drain: false, discard: true };
         broker.engine.handle(broker.now, Command::Admin { reply: 99, request: Box::new(request) });
         // Where the join stands is looked at.
         assert!(hot(&broker) <= before + 1, "{} pages are hot, {before} were", hot(&broker));

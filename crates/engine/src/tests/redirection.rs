@@ -139,7 +139,7 @@ fn a_redirected_event_of_a_join_is_stored_once() {
             &mut net,
             "c: join source->to-arrivals@d name=feed start=\"all\"\npass 2\nb: stored arrivals = 1..3",
         );
-        net.brokers[2].ask(Request::DeleteJoin { name: "feed".into(), drain: false }).unwrap();
+        net.brokers[2].ask(Request::DeleteJoin { name: "feed".into(), drain: false, discard: true }).unwrap();
     }
 }
 

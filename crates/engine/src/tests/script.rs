@@ -544,10 +544,10 @@ fn purge(broker: &mut Broker, rest: &[&str]) -> Done {
 fn delete(broker: &mut Broker, rest: &[&str]) -> Done {
     let (cascade, force) = (rest.contains(&"cascade"), rest.contains(&"force"));
     let request = if rest[0].contains("->") {
-        Request::DeleteJoin { name: rest[0].to_owned(), drain: rest.contains(&"drain") }
+        Request::DeleteJoin { name: rest[0].to_owned(), drain: rest.contains(&"drain"), discard: true }
     } else if rest[0].contains("::") {
         let (channel, owner, name) = object_name(rest[0]);
-        Request::DeleteObject { channel, owner, name, force }
+        Request::DeleteObject { channel, owner, name, force, discard: true }
     } else {
         let (kind, name) = store_name(broker, rest[0]);
         let discard = !rest.contains(&"if_empty");

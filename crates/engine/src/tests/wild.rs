@@ -108,7 +108,7 @@ fn wild_request() -> impl Strategy<Value = Command> {
             Command::Admin { reply: 7, request: Box::new(request) }
         }),
         (name(), any::<bool>()).prop_map(|(name, drain)| {
-            let request = Request::DeleteJoin { name: name.to_owned(), drain };
+            let request = Request::DeleteJoin { name: name.to_owned(), drain, discard: true };
             Command::Admin { reply: 7, request: Box::new(request) }
         }),
         (name(), any::<bool>(), any::<bool>()).prop_map(|(name, cascade, force)| {

@@ -1,6 +1,7 @@
 //! `postroad join`.
 
 use super::api::{Answer, Api, ApiArgs, Path, read};
+use super::consent;
 use super::failure::{Failure, Outcome};
 use super::flags::{AnySettings, Flags, Said};
 use super::print::{self, Column, cell, cut};
@@ -71,6 +72,9 @@ enum Verb {
         /// Forward the backlog first
         #[arg(long)]
         drain: bool,
+        /// Delete its backlog too, without asking
+        #[arg(long)]
+        discard: bool,
     },
 }
 
@@ -139,8 +143,8 @@ impl JoinCommand {
             }
             Verb::Pause(name) => switch(&api, &name, "pause", "paused"),
             Verb::Resume(name) => switch(&api, &name, "resume", "resumed"),
-            Verb::Delete { name, drain } => {
-                let answer = api.delete(&path(&name).flag("drain", drain))?;
+            Verb::Delete { name, drain, discard } => {
+                let answer = consent::delete(&api, path(&name).flag("drain", drain), discard)?;
                 api.tell(&answer, |join: Remarks| {
                     done(&join, &Map::new(), &format!("deleted, {} not forwarded", cell(&join.not_forwarded)))
                 })

@@ -12,6 +12,7 @@ pub(crate) mod check;
 pub(crate) mod clients;
 pub(crate) mod config;
 pub(crate) mod connected;
+mod consent;
 pub(crate) mod contexts;
 pub(crate) mod dead_letters;
 pub(crate) mod define;

@@ -1,6 +1,7 @@
 //! `postroad named-object`.
 
 use super::api::{Api, ApiArgs, Path};
+use super::consent;
 use super::define::Pattern;
 use super::events::{BrowseArgs, PurgeArgs};
 use super::failure::Outcome;
@@ -24,7 +25,7 @@ Examples:
   postroad named-object alter orders billing --selector \"region = 'US'\"
   postroad named-object seek orders billing --event-id 1000
   postroad named-object delete orders billing
-  postroad named-object delete orders nightly --owner client:reports --force")]
+  postroad named-object delete orders nightly --owner client:reports --force --discard")]
 pub(crate) struct NamedObjectCommand {
     #[command(flatten)]
     api: ApiArgs,
@@ -66,6 +67,9 @@ enum Verb {
         /// Detach its consumer
         #[arg(long)]
         force: bool,
+        /// Delete its backlog too, without asking
+        #[arg(long)]
+        discard: bool,
     },
     /// Remove events from its backlog
     Purge {
@@ -203,8 +207,8 @@ impl NamedObjectCommand {
                 &["channel", "name", "owner", "type", "backlog", "last_event_id"],
                 NamedObjectSettings::fields(),
             ),
-            Verb::Delete { key, force } => {
-                let answer = api.delete(&key.path().flag("force", force))?;
+            Verb::Delete { key, force, discard } => {
+                let answer = consent::delete(&api, key.path().flag("force", force), discard)?;
                 api.tell(&answer, |_: Remarks| {
                     format!("named object '{}' of channel '{}' deleted", key.name, key.channel)
                 })

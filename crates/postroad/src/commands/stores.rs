@@ -2,6 +2,7 @@
 
 use super::api::{Api, ApiArgs, Path};
 use super::clients::{ImportArgs, transfer::ExportArgs};
+use super::consent;
 use super::dead_letters::resend;
 use super::define::{Definition, Kind, Name};
 use super::events::{BrowseArgs, PurgeArgs};
@@ -18,7 +19,7 @@ use postroad_model::fields::{Described, Members};
 use postroad_model::settings::{ChannelSettings, QueueSettings};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-use std::io::{IsTerminal, stdin};
+use std::io::IsTerminal;
 
 /// Channels: stored, ordered streams of events that many can read
 #[derive(Debug, Args)]
@@ -415,15 +416,7 @@ fn matching(api: &Api, kind: &Kind<impl DeserializeOwned>, pattern: &Name) -> Ou
 impl Deletion {
     fn run(self, api: &Api, kind: &Kind<impl DeserializeOwned>) -> Outcome {
         let path = kind.path(&self.name).flag("cascade", self.cascade).flag("force", self.force);
-        let answer = match api.delete(&path.clone().flag("discard", self.discard)) {
-            Err(failure) if failure.code().ends_with("_NOT_EMPTY") => {
-                if !(stdin().is_terminal()
-                    && print::asks(&format!("{}\nContinue, and delete its messages?", failure.what()))?)
-                {
-                    return Err(failure.with_advice("use --discard to delete the messages too"));
-                }
-                api.delete(&path.flag("discard", true))?
-            }
+        let answer = match consent::delete(api, path, self.discard) {
             Err(failure) if failure.code().ends_with("_IN_USE") => {
                 return Err(failure.with_advice(
                     "use --cascade to delete its joins too, or --force to detach its consumers",

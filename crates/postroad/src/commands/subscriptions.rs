@@ -1,6 +1,7 @@
 //! `postroad subscription`: all forms of subscription under one noun.
 
 use super::api::{Api, ApiArgs, Path, read};
+use super::consent;
 use super::define::{Definition, Kind, Name, Pattern};
 use super::events::{BrowseArgs, PurgeArgs};
 use super::failure::{Failure, Outcome};
@@ -57,7 +58,7 @@ enum Verb {
         #[command(flatten)]
         which: PurgeArgs,
     },
-    /// Delete one, with its backlog
+    /// Delete one
     #[command(visible_alias = "rm")]
     Delete {
         #[command(flatten)]
@@ -65,6 +66,9 @@ enum Verb {
         /// Detach its consumers
         #[arg(long)]
         force: bool,
+        /// Delete its backlog too, without asking
+        #[arg(long)]
+        discard: bool,
     },
 }
 
@@ -178,19 +182,13 @@ impl Choice {
         self.find(api)?.as_ref().map(path_of).ok_or_else(|| self.not_found())
     }
 
-    /// Refuses to delete a client's backlog or an MQTT session by its name alone: a script may mean a definition that it has
-    /// deleted already.
-    fn check_deletion(&self, api: &Api, force: bool) -> Outcome {
-        let Some(view) = self.find(api)?.filter(|view| !is_definition(view) && self.owner.is_none()) else {
+    /// Refuses to delete an MQTT session by its client id alone: a script may mean a definition that it has deleted already.
+    fn check_deletion(&self, api: &Api) -> Outcome {
+        let is_session = |view: &ObjectView| !is_definition(view) && view.name != self.name.name;
+        let Some(view) = self.find(api)?.filter(|view| is_session(view) && self.owner.is_none()) else {
             return Ok(());
         };
-        let what = if view.name != self.name.name {
-            format!("'{}' is the client id of an MQTT session", cell(&self.name.name))
-        } else if view.backlog > 0 && !force && self.topic.is_none() {
-            format!("subscription '{}' has {} waiting messages", cell(&view.name), view.backlog)
-        } else {
-            return Ok(());
-        };
+        let what = format!("'{}' is the client id of an MQTT session", cell(&self.name.name));
         let advice = format!("confirm the deletion with --owner {}", shell_word(&view.owner));
         Err(Failure::failed(what).with_advice(advice))
     }
@@ -225,10 +223,12 @@ impl SubscriptionCommand {
             },
             Verb::Browse { choice, which } => which.run(&api, choice.state(&api)?.word("events")),
             Verb::Purge { choice, which } => which.run(&api, &choice.state(&api)?.word("purge")),
-            Verb::Delete { choice, force } => {
-                choice.check_deletion(&api, force)?;
-                let path = choice.undefined(&api)?.map(|path| path.flag("force", force));
-                let answer = api.delete(&path.unwrap_or_else(|| SUBSCRIPTION.path(&choice.name)))?;
+            Verb::Delete { choice, force, discard } => {
+                choice.check_deletion(&api)?;
+                let answer = match choice.undefined(&api)? {
+                    Some(path) => consent::delete(&api, path.flag("force", force), discard)?,
+                    None => api.delete(&SUBSCRIPTION.path(&choice.name))?,
+                };
                 SUBSCRIPTION.done(&api, &answer, &Members::new(), "deleted")
             }
         }

@@ -125,20 +125,24 @@ fn answered(app: &App, mut view: JoinView) -> HttpResponse {
 #[serde(default, deny_unknown_fields)]
 pub(super) struct DeleteParams {
     drain: bool,
+    discard: bool,
 }
 
 pub(super) async fn delete(
     app: App,
     Names(name): Names<String>,
-    Params(DeleteParams { drain }): Params<DeleteParams>,
+    Params(DeleteParams { drain, discard }): Params<DeleteParams>,
 ) -> ApiResult<Json<Value>> {
     let mut change = app.admin.change().await;
-    if !drain {
-        // Another may take the name. One that can't forward what waits is not deleted, but still to be paused.
+    // Another join may take the name. One whose deletion is refused is still to be paused after its drain.
+    if discard && !drain {
         change.end_drain(&name);
     }
     let file = change.file();
-    let (name, not_forwarded) = change.ask(ask::delete_join(name, drain)).await?;
+    let (name, not_forwarded) = change.ask(ask::delete_join(name, drain, discard)).await?;
+    if !discard && !drain {
+        app.admin.change().await.end_drain(&name);
+    }
     let (line, not_forwarded) = (file.line(Noun::Join, &name), Some(not_forwarded));
     Ok(Json(json!(Remarks { name, line, not_forwarded, ..Remarks::default() })))
 }

@@ -175,15 +175,16 @@ pub(super) async fn show<P: ObjectPath>(
 #[serde(default, deny_unknown_fields)]
 pub(super) struct DeleteParams {
     force: bool,
+    discard: bool,
 }
 
 pub(super) async fn delete<P: ObjectPath>(
     app: App,
     Names(path): Names<P>,
-    Params(DeleteParams { force }): Params<DeleteParams>,
+    Params(DeleteParams { force, discard }): Params<DeleteParams>,
 ) -> ApiResult<Json<Value>> {
     let Key { channel, owner, name } = path.key()?;
-    let name = app.admin.ask(ask::delete_object(channel, owner, name, force)).await?;
+    let name = app.admin.ask(ask::delete_object(channel, owner, name, force, discard)).await?;
     Ok(Json(shapes::deleted(&name, None)))
 }
 

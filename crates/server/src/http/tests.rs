@@ -472,7 +472,10 @@ fn a_paused_join_keeps_its_backlog_until_it_is_drained_or_deleted() {
     assert_eq!((&drained["lag_events"], &drained["enabled"]), (&json!(0), &json!(false)));
     assert_eq!(api.must("GET /queues/q", Value::Null)["depth"], 2);
     api.backend.publish("channel://a", &["3"]);
-    assert_eq!(api.must("DELETE /joins/j", Value::Null), json!({ "name": "j", "not_forwarded": 1 }));
+    assert_eq!(
+        api.must("DELETE /joins/j?discard=true", Value::Null),
+        json!({ "name": "j", "not_forwarded": 1 })
+    );
     assert_eq!(api.refused("POST /joins/j/resume", Value::Null), refusal(404, "JOIN_NOT_FOUND"));
 }
 

@@ -272,7 +272,9 @@ fn heal(network: &mut Network) -> Result<(), Violation> {
         // Only the restore has cost events so far.
         (0..WAYS.len()).try_for_each(|way| network.check_missing(way, false))?;
         // The source notices only the restore of a peer. For the others, its operator follows docs/tasks/backup.md.
-        for request in [Request::DeleteJoin { name: JOINED.into(), drain: false }, join(Start::Oldest)] {
+        for request in
+            [Request::DeleteJoin { name: JOINED.into(), drain: false, discard: true }, join(Start::Oldest)]
+        {
             network.nodes[0].push(Input::Admin(Box::new(request)));
             settle(network)?;
         }

@@ -99,7 +99,7 @@ impl Asker {
         self.ask(ask::change_object(c(), None, o(), ObjectChange::Enabled(false)));
         self.ask(ask::browse_object(c(), None, o(), all(), Page { after: None, limit: 5 }));
         self.ask(ask::purge_object(c(), None, o(), all()));
-        self.ask(ask::delete_object(c(), None, o(), false));
+        self.ask(ask::delete_object(c(), None, o(), false, true));
         let join = || JoinSettings { source: c(), destination: "q".into(), ..JoinSettings::default() };
         self.ask(ask::check_join(None, join()));
         let name = self.ask(ask::create_join(None, join())).name;
@@ -108,7 +108,7 @@ impl Asker {
         self.ask(ask::enable_join(name.clone(), false));
         self.ask(ask::list_joins(None));
         self.ask(ask::page_joins(None, None, 5));
-        self.ask(ask::delete_join(name, false));
+        self.ask(ask::delete_join(name, false, true));
         self.ask(ask::show_interest(c()));
         self.ask(ask::list_interest(None, 5));
         self.ask(ask::interest_changes());

@@ -276,7 +276,10 @@ impl Operator<'_> {
         if let Carrier::Join(number) = carrier {
             self.0.note(|| format!("{} deletes the join", NAMES[source]));
             self.note_change();
-            return self.order(source, Request::DeleteJoin { name: format!("join-{number}"), drain: false });
+            return self.order(
+                source,
+                Request::DeleteJoin { name: format!("join-{number}"), drain: false, discard: true },
+            );
         }
         self.put_channel(source, None)?;
         self.put_channel(target, None)
