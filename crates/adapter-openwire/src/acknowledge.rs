@@ -51,6 +51,10 @@ impl Adapter {
                 return Err(fault);
             }
         };
+        // The client does not name its session's mode before it acknowledges.
+        if let Some(consumer) = consumer.key.filter(|_| ack.kind == MessageAck::INDIVIDUAL) {
+            commands.push(Command::AcknowledgeIndividually { consumer });
+        }
         let mut progress = Progress::Done;
         if let Some(txn) = txn {
             range.iter().for_each(|&sequence| consumer.enlisted.add(sequence, txn));

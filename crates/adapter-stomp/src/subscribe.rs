@@ -277,6 +277,9 @@ impl Adapter {
     pub(crate) fn subscribed(&mut self, link: LinkNo, consumer: ConsumerKey, commands: &mut Vec<Command>) {
         let Some(subscription) = self.subscriptions.all.get_mut(&link) else { return };
         subscription.consumer = Some(consumer);
+        if matches!(subscription.mode, Mode::Single) {
+            commands.push(Command::AcknowledgeIndividually { consumer });
+        }
         subscription.give_credit(commands);
         let has_receipt = self.receipts.id_of(Answer::Link(link)).is_some();
         self.answered(Answer::Link(link));

@@ -689,6 +689,11 @@ pub enum Command {
         /// True if the consumer wants the messages that there are now, and then to be told that there are no more.
         drain: bool,
     },
+    /// The consumer's later acknowledgements cover only the deliveries that they name, also on a cumulative named object (EX-4).
+    AcknowledgeIndividually {
+        /// The consumer.
+        consumer: ConsumerKey,
+    },
     /// Outcomes of a range of deliveries. Answer: `Settled`, where the consumer waits for it.
     Settle {
         /// Which consumer.

@@ -56,11 +56,11 @@ def prepares_resent_branch(port, queue):
         return is_prepared
 
 
-def subscription(client, queue, before=b""):
-    """The frames that log in, send `before`, and consume from a queue with a prefetch of 1."""
+def subscription(client, queue, before=b"", prefetch=1):
+    """The frames that log in, send `before`, and consume from a queue."""
     own = _text(client)
     consumer = b"\1\x7a" + own + struct.pack(">qq", 1, 1)
-    return _login(client) + before + _command(5, consumer + b"\0\1\x64" + _text(queue) + struct.pack(">i", 1) + bytes(18))
+    return _login(client) + before + _command(5, consumer + b"\0\1\x64" + _text(queue) + struct.pack(">i", prefetch) + bytes(18))
 
 
 def _message(name, text, is_topic=False, number=1):
@@ -81,6 +81,24 @@ def send_texts(port, name, is_topic, texts):
             frame = frames.read(struct.unpack(">I", frames.read(4))[0])
             assert frame[0] not in ERRORS, frame
             responses += frame[0] == RESPONSE
+
+
+def acknowledge_last(port: int, channel: str, name: str, texts: list[str]) -> None:
+    """Sends texts to a channel, receives them from its named object, and acknowledges the last one individually."""
+    sends = b"".join(_message(channel, text.encode(), True, number) for number, text in enumerate(texts, 1))
+    consumer, producer = (b"\1" + kind + _text("ID:raw") + struct.pack(">qq", 1, 1) for kind in (b"\x7a", b"\x7b"))
+    last = b"\1\x6e\0" + producer + struct.pack(">qq", len(texts), 0)
+    acknowledgement = _command(22, bytes(2) + consumer + b"\4\0" + last + struct.pack(">i", 1) + b"\0")
+    with socket.create_connection(("127.0.0.1", port), timeout=60) as connection, connection.makefile("rb") as frames:
+
+        def await_frame(kind: int, content: bytes) -> None:
+            while (frame := frames.read(struct.unpack(">I", frames.read(4))[0]))[0] != kind or content not in frame:
+                assert frame[0] not in ERRORS, frame
+
+        connection.sendall(subscription("ID:raw", f"{channel}::{name}", sends, len(texts)))
+        await_frame(DISPATCH, texts[-1].encode())
+        connection.sendall(acknowledgement)
+        await_frame(RESPONSE, struct.pack(">i", 22))
 
 
 def echo_text(port, queue, text):

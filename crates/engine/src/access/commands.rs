@@ -55,6 +55,7 @@ fn need(command: &Command) -> Need<'_> {
         | C::KeepTemporary(_)
         | C::CloseProducer { .. }
         | C::Credit { .. }
+        | C::AcknowledgeIndividually { .. }
         | C::Settle { .. }
         | C::Confirm { .. }
         | C::CloseConsumer { .. }

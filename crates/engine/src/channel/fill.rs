@@ -61,6 +61,7 @@ impl Broker {
                     }
                 }
                 Next::Looked => {}
+                Next::TooCostly(id) => return self.dead_letter_too_costly(key, id),
                 // Nothing ever comes back to it: its queue has what its consumers return.
                 Next::End | Next::Again(_) | Next::Gone(_) | Next::Wait(_) => {
                     let behind =

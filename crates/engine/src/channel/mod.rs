@@ -195,6 +195,8 @@ impl Broker {
                 self.storage.look_later(reader, id);
             } else if self.storage.state.found_reader_wants(reader, id) {
                 self.offer(reader, id);
+            } else if self.storage.state.is_too_costly_for(reader, id) {
+                self.storage.look_later(reader, id);
             }
         }
     }
@@ -328,6 +330,7 @@ impl Broker {
             match (next, consumer) {
                 (Next::Looked, _) if self.storage.state.turn.have_looked_enough() => return true,
                 (Next::Looked, _) => {}
+                (Next::TooCostly(id), _) => return self.dead_letter_too_costly(key, id),
                 (Next::New(id) | Next::Gone(id), _) if self.storage.state.wants_expired(key, id) => {
                     self.storage.state.readers[key].leave_to_expiry(id);
                 }
@@ -615,11 +618,15 @@ impl State {
         {
             return Next::Looked;
         }
-        let wanted = (!self.is_expired(reader.store, id) || self.wants_expired(key, id))
+        let is_open = (!self.is_expired(reader.store, id) || self.wants_expired(key, id))
             && !reader.done.contains(id)
             && !reader.pending().contains_key(&id)
-            && !reader.passed.contains(id)
-            && (!reader.skips_some() || self.reader_matches(key, id));
+            && !reader.passed.contains(id);
+        if is_open && self.is_too_costly_for(key, id) {
+            self.readers[key].position = Position::Behind(id);
+            return Next::TooCostly(id);
+        }
+        let wanted = is_open && (!reader.skips_some() || self.reader_matches(key, id));
         if !wanted {
             self.index_skipped(store, reader.equality(), id);
         } else if let Some(delayed) = reader.attempts.get(&id).filter(|it| it.not_before > self.now.mono) {
@@ -666,6 +673,8 @@ pub(crate) enum Next {
     Looked,
     /// An event whose message must be read before it can be told whether it wants it.
     Unread(EventId),
+    /// An event for which its selector is too costly to evaluate; the reader stands at it.
+    TooCostly(EventId),
     /// Nothing more.
     End,
 }

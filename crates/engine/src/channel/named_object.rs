@@ -2,7 +2,7 @@
 
 use crate::broker::Broker;
 use crate::channel::page_counts::PageCounts;
-use crate::channel::reader::{Pending, Position, ReaderKey, Who};
+use crate::channel::reader::{Pending, Position, Reader, ReaderKey, Who};
 use crate::collections::ranges::push_id;
 use crate::command::{ConnId, ConsumerKey, LinkNo};
 use crate::effect::Effect;
@@ -137,9 +137,12 @@ impl Object {
         self.owner != Owner::Native && !self.settings.persistent
     }
 
-    /// The events that one acknowledgement finishes (EX-4).
+    /// The events that one acknowledgement by the consumer of its reader finishes (EX-4).
     #[must_use]
-    pub(crate) fn ack_policy(&self) -> AckPolicy {
+    pub(crate) fn ack_policy(&self, reader: &Reader) -> AckPolicy {
+        if reader.acknowledges_individually {
+            return AckPolicy::Individual;
+        }
         self.settings.ack_policy.unwrap_or(match self.owner {
             Owner::Native => AckPolicy::Cumulative,
             Owner::Client(_) | Owner::Global => AckPolicy::Individual,
@@ -369,7 +372,7 @@ impl Storage {
         };
         let cumulative = self.state.objects.get_mut(&object).is_some_and(|object| {
             object.acknowledged += closed.len() as u64;
-            object.ack_policy() == AckPolicy::Cumulative
+            object.ack_policy(reader) == AckPolicy::Cumulative
         });
         let finished = self.state.take_finished(key, closed, cumulative);
         self.note_finished(object, &finished);

@@ -147,6 +147,8 @@ pub(crate) struct Reader {
     pub counted_ahead: BTreeSet<EventId>,
     /// The attached consumer.
     pub consumer: Option<ConsumerKey>,
+    /// Its latest consumer has asked for individual acknowledgements (EX-4). That consumer's transaction may commit after it has left.
+    pub acknowledges_individually: bool,
     /// Its entry in the channel's list of lowest needs, if it has one.
     pub listed: Option<EventId>,
     /// A standby join's: it needs nothing while its primary does.
@@ -185,6 +187,7 @@ impl Reader {
             outcome_annotations: OutcomeAnnotations::new(),
             counted_ahead: BTreeSet::new(),
             consumer: None,
+            acknowledges_individually: false,
             listed: None,
             parked: false,
         }

@@ -591,6 +591,7 @@ impl Broker {
             Source::Reader(reader) => {
                 if let Some(reader) = self.storage.state.readers.get_mut(reader) {
                     reader.consumer = Some(key);
+                    reader.acknowledges_individually = false;
                 }
                 if let Place::Object(object) = place
                     && let Some(object) = self.storage.state.objects.get_mut(object)

@@ -50,6 +50,17 @@ impl Broker {
         }
     }
 
+    /// Exempts a consumer, or each part of a composite one, from the cumulative acknowledgement of its named object (EX-4).
+    pub(crate) fn acknowledge_individually(&mut self, key: ConsumerKey) {
+        for part in self.clients.composites.parts_of(key).chain([key]) {
+            if let Some(Source::Reader(reader)) = self.clients.consumers.get(part).map(|it| it.source)
+                && let Some(reader) = self.storage.state.readers.get_mut(reader)
+            {
+                reader.acknowledges_individually = true;
+            }
+        }
+    }
+
     /// Answers a connection once the outcomes are durable for which it has asked no confirmation.
     pub(crate) fn confirm_outcomes(&mut self, conn: ConnId, link: LinkNo, tag: u64) {
         if let Some(state) = self.clients.conns.get(&conn) {

@@ -114,7 +114,7 @@ impl Engine {
         if left_out > 0 {
             tracing::warn!(
                 left_out,
-                "selector evaluation limit exceeded for messages with large properties: treating them as not matching"
+                "selector evaluation limit exceeded for messages with large properties: they match no consumer, and become dead letters of joins and durable subscriptions"
             );
         }
         // Commands have searched the index of filters in their own time.
@@ -321,6 +321,7 @@ impl Engine {
             Command::CloseProducer { producer } => self.broker.close_producer(producer),
             Command::OpenConsumer { conn, link, spec } => self.broker.open_consumer(conn, link, &spec),
             Command::Credit { consumer, limit, drain } => self.broker.credit(consumer, limit, drain),
+            Command::AcknowledgeIndividually { consumer } => self.broker.acknowledge_individually(consumer),
             Command::Settle { consumer, first, last, outcome, confirm, txn: None } => {
                 self.broker.settle(consumer, first, last, outcome, confirm);
                 self.storage().watch_indexes();

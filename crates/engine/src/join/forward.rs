@@ -8,6 +8,7 @@ use crate::join::lifecycle::Lifecycle;
 use crate::join::{Forwarded, Stop};
 use crate::message::transit::first_name;
 use crate::scheduler::Task;
+use crate::scheduler::budget::{TOO_COSTLY, is_too_costly};
 use crate::state::State;
 use crate::store::Store;
 use crate::store::dead_letter::Cause;
@@ -171,6 +172,9 @@ impl Broker {
             self.storage.state.count_on_join(key, |c| c.split_horizon_total += 1);
             return Forwarded::Settled;
         }
+        if self.storage.state.is_too_costly_for_join(key, event.id, event) {
+            return self.refuse_for_good(key, source, event, Code::LimitReached, TOO_COSTLY);
+        }
         let mut extra = self.storage.state.joined_extra(source, event, origin, hops);
         federation::mark_join_copy(&self.storage.state, key, event, &mut extra);
         federation::set_barrier(&self.storage.state, key, event, &mut extra);
@@ -300,9 +304,16 @@ impl Broker {
             }
             if !self.storage.state.passes_filter(key, number, &event) {
                 self.storage.state.count_on_join(key, |c| c.filtered_total += 1);
-            } else if let Forwarded::Stopped(why) = self.archive(key, source, target, &event, duplicate) {
-                stop = Some(why);
-                break;
+            } else {
+                let forwarded = if self.storage.state.is_too_costly_for_join(key, number, &event) {
+                    self.refuse_for_good(key, source, &event, Code::LimitReached, TOO_COSTLY)
+                } else {
+                    self.archive(key, source, target, &event, duplicate)
+                };
+                if let Forwarded::Stopped(why) = forwarded {
+                    stop = Some(why);
+                    break;
+                }
             }
             passed = number;
             dirty |= on_disk;
@@ -334,6 +345,9 @@ impl Broker {
         else {
             return Forwarded::Settled;
         };
+        if self.storage.state.is_too_costly_for_join(key, event.id, event) {
+            return self.refuse_for_good(key, source, event, Code::LimitReached, TOO_COSTLY);
+        }
         let mut extra = self.storage.state.joined_extra(source, event, origin, hops);
         extra.provenance.set_barrier(None);
         extra.archived = true;
@@ -374,7 +388,19 @@ impl State {
         let Some(message) = self.bodies.get(event.body) else {
             return Lifecycle::decode(Some(filter.source())) == Lifecycle::Active;
         };
-        self.turn.passes(filter, &View::new(message, event))
+        let view = View::new(message, event);
+        is_too_costly(filter, &view) || self.turn.passes(filter, &view)
+    }
+
+    /// Whether an event has passed the filter of a join only because that is too costly to evaluate. It is then a dead letter, except
+    /// on the way to a peer's subscribers, whose selectors the peer applies.
+    fn is_too_costly_for_join(&self, key: JoinKey, number: u64, event: &StoredEvent) -> bool {
+        let filter = self.filter_for(key, number).filter(|_| self.joins[&key].interested.is_none());
+        filter.is_some_and(|filter| {
+            self.bodies
+                .get(event.body)
+                .is_some_and(|message| is_too_costly(filter, &View::new(message, event)))
+        })
     }
 
     /// Whether the message of an event must be looked at to tell if it crosses a join, or what it replaces where it

@@ -32,6 +32,8 @@ use postroad_resolver::Intent;
 const AT_ONCE: usize = 256;
 /// Messages that it looks at at most.
 const LOOKS: usize = 4_096;
+/// The reason with which ActiveMQ's client rejects a message that it receives again after a failover.
+const SUPPRESSED_DUPLICATE: &str = "Suppressing duplicate delivery";
 
 pub(super) fn resend(
     broker: &mut Broker,
@@ -134,6 +136,16 @@ fn check_not_of_peer(queue: &Store, event: &StoredEvent, to: &Resend) -> Result<
     Err(Refusal::new(Code::IllegalState, queue.name.to_string(), text))
 }
 
+/// Refuses to retry a message that ActiveMQ's client has rejected as the second copy of one that its application has had.
+fn check_not_duplicate(queue: &Store, event: &StoredEvent, to: &Resend) -> Result<(), Refusal> {
+    let dead = event.extra.as_ref().and_then(|extra| extra.dead.as_ref());
+    if !matches!(to, Resend::Retry) || dead.is_none_or(|dead| !dead.text.contains(SUPPRESSED_DUPLICATE)) {
+        return Ok(());
+    }
+    let text = "this dead letter is a duplicate of a message that its consumer has received: purge it, or forward it to send it again";
+    Err(Refusal::new(Code::IllegalState, queue.name.to_string(), text))
+}
+
 /// Puts a dead letter where it belongs, and takes it out of its queue, in one step.
 pub(super) fn resend_one(
     broker: &mut Broker,
@@ -141,6 +153,7 @@ pub(super) fn resend_one(
     event: &StoredEvent,
     to: &Resend,
 ) -> Result<(), Refusal> {
+    check_not_duplicate(&broker.storage.state.stores[key], event, to)?;
     send_copy(broker, key, event, to, Some(key))?;
     broker.take_out(key, &[event.id], Removal::Forwarded);
     Ok(())

@@ -111,7 +111,7 @@ impl<'a> Reporter<'a> {
         let Some(store) = state.store(reader.store).filter(|store| store.asked_for_reports) else { return };
         let mut ids: Vec<EventId> = closed.iter().map(|&(_, id)| id).collect();
         let object = reader.who.object().and_then(|object| state.objects.get(&object));
-        if object.is_some_and(|object| object.ack_policy() == AckPolicy::Cumulative)
+        if object.is_some_and(|object| object.ack_policy(reader) == AckPolicy::Cumulative)
             && let Some(&(tag, upper)) = closed.iter().max_by_key(|&&(_, id)| id)
         {
             // The outcome covers what was delivered before, too (EX-4).

@@ -8,8 +8,11 @@ use postroad_record::StoredEvent;
 use postroad_selector::Selector;
 use std::cell::Cell;
 
-/// Limit for one evaluation. A selector that would cost more for a message does not match it.
+/// Limit for one evaluation. A selector that would cost more for a message is not evaluated.
 const MOST: u64 = 8 << 20;
+/// The text of the dead letter that such a message becomes for a join or a durable subscription.
+pub(crate) const TOO_COSTLY: &str = "the selector is too costly to evaluate for a message with such large properties: \
+                                     forward the message if it matches, and simplify the selector";
 /// Limit for a turn: after this, clients have theirs.
 const TURN: u64 = 1 << 20;
 /// Selectors of one channel that together cost less are not weighed one by one.
@@ -28,6 +31,11 @@ const COPIED: u64 = 32 << 20;
 const RECORD: u64 = 128;
 /// Limit for finding the subscriptions of new publications, which a single command can exceed: a commit.
 const SORTING: u64 = 64 * TURN;
+
+/// Whether the evaluation of a selector for a message exceeds the limit.
+pub(crate) fn is_too_costly(filter: &Selector, view: &View<'_>) -> bool {
+    view.cost(filter.weight()) > MOST
+}
 
 /// What the turn has done so far.
 #[derive(Debug, Default)]

@@ -1,11 +1,12 @@
 //! Dead letters and dead event stores: where a message goes that can't go where it should (DLQ).
 
 use crate::broker::Broker;
-use crate::channel::reader::{Pending, ReaderKey};
+use crate::channel::reader::{Pending, Position, ReaderKey};
 use crate::command::ConnId;
 use crate::ingest::event::Facts;
 use crate::ingest::{Body, Candidate, Source};
 use crate::scheduler::Task;
+use crate::scheduler::budget::TOO_COSTLY;
 use crate::state::State;
 use crate::storage::Storage;
 use crate::store::Store;
@@ -117,12 +118,35 @@ impl Broker {
 
     /// Moves an event that a reader owes to the dead-letter queue; for other readers it stays.
     pub(crate) fn dead_letter_from_reader(&mut self, key: ReaderKey, id: EventId, code: Code, text: &str) {
+        if !self.try_dead_letter_from_reader(key, id, code, text)
+            && let Some(reader) = self.storage.state.readers.get_mut(key)
+        {
+            reader.set_pending(id, Pending::Blocked(code));
+            self.storage.work.wake_by(self.storage.state.now.mono + RETRY_MS, Task::Unblock(reader.store));
+        }
+    }
+
+    /// Makes a dead letter of the event at which a reader stands, because its selector can't be evaluated. False if the reader must
+    /// wait for room in the dead-letter queue: the queue of a shared object could not get the event later.
+    pub(crate) fn dead_letter_too_costly(&mut self, key: ReaderKey, id: EventId) -> bool {
+        self.storage.state.readers[key].position = Position::Behind(id + 1);
+        let is_done = self.try_dead_letter_from_reader(key, id, Code::LimitReached, TOO_COSTLY);
+        if !is_done && let Some(reader) = self.storage.state.readers.get_mut(key) {
+            reader.position = Position::Behind(id);
+            self.storage.work.wake_by(self.storage.state.now.mono + RETRY_MS, Task::Feed(key));
+        }
+        is_done
+    }
+
+    /// False if the dead-letter queue can't take the event.
+    fn try_dead_letter_from_reader(&mut self, key: ReaderKey, id: EventId, code: Code, text: &str) -> bool {
         let reader = &self.storage.state.readers[key];
         let (store, who) = (reader.store, reader.who);
         let is_stored = self.storage.state.store(store).is_some_and(|store| store.log.get(id).is_some());
         let Some(object) = who.object().filter(|_| is_stored) else {
             // A volatile subscription has no claim that outlives it, and there is nothing left of an event that expired.
-            return self.storage.finish_undelivered(key, id);
+            self.storage.finish_undelivered(key, id);
+            return true;
         };
         let state = &self.storage.state.objects[&object];
         let name = &self.storage.state.stores[store].name;
@@ -133,16 +157,15 @@ impl Broker {
         let is_persistent = |event: &StoredEvent| event.durable && state.settings.persistent;
         let is_dropped =
             entry.is_some_and(|it| is_dropped(&state.settings.redelivery, is_persistent(it.event()), code));
-        if is_dropped || self.dead_letter_copy(store, id, &target, &cause) {
+        let is_done = is_dropped || self.dead_letter_copy(store, id, &target, &cause);
+        if is_done {
             if let Some(state) = self.storage.state.objects.get_mut(&object) {
                 state.dead_lettered += 1;
             }
             self.storage.state.count(store, |c| c.dead_lettered_total += 1);
             self.storage.finish_undelivered(key, id);
-        } else if let Some(reader) = self.storage.state.readers.get_mut(key) {
-            reader.set_pending(id, Pending::Blocked(code));
-            self.storage.work.wake_by(self.storage.state.now.mono + RETRY_MS, Task::Unblock(store));
         }
+        is_done
     }
 
     /// Puts a copy of an event on a dead-letter queue; false if that can't take it.

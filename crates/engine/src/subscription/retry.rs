@@ -118,7 +118,9 @@ impl<'a> Retry<'a> {
             return Err(self.refusal("its position was moved back, so the event will be redelivered anyway"));
         }
         if !state.reader_wants(reader, &event) {
-            return Err(self.refusal("its selector no longer matches the message"));
+            return Err(
+                self.refusal("its selector no longer matches the message, or is too costly to evaluate")
+            );
         }
         // Joins and non-durable subscribers can't be told to skip an event.
         let would_get_it = |other: ReaderKey| {

@@ -219,6 +219,7 @@ impl Consumer {
             |effect| if let Effect::ConsumerOpened { consumer, .. } = effect { Some(consumer) } else { None };
         let consumer = self.next(opened).await?;
         self.key = Some(consumer);
+        self.send(Command::AcknowledgeIndividually { consumer });
         let outcome = |effect| match effect {
             Effect::Deliver(delivery) => Some(Some(delivery)),
             Effect::Drained { .. } => Some(None),

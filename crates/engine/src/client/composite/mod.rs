@@ -87,6 +87,11 @@ impl Part {
 }
 
 impl Composites {
+    /// The parts of a composite consumer; none for any other consumer.
+    pub(crate) fn parts_of(&self, key: ConsumerKey) -> impl Iterator<Item = ConsumerKey> {
+        self.all.get(&key).into_iter().flat_map(|it| it.parts.iter().copied())
+    }
+
     /// The connection and the link of a composite. `None` for any other key.
     pub(crate) fn link_of(&self, key: ConsumerKey) -> Option<(ConnId, LinkNo)> {
         self.all.get(&key).map(|composite| (composite.conn, composite.link))

@@ -4,6 +4,7 @@ use super::{PREFIX, rule_for, rules, subscription_of};
 use crate::broker::Broker;
 use crate::channel::named_object::Object;
 use crate::federation;
+use crate::scheduler::budget::is_too_costly;
 use crate::state::State;
 use crate::topic::settings;
 use crate::view::View;
@@ -95,7 +96,8 @@ fn is_selected(broker: &Broker, queue: &str, event: &StoredEvent) -> bool {
         return true;
     };
     let (queue, view) = (state.stores[key].expect_queue(), View::new(message, event));
-    let passes = |selector| state.turn.passes(selector, &view);
+    // A message for which a selector is too costly waits in the queue.
+    let passes = |selector| is_too_costly(selector, &view) || state.turn.passes(selector, &view);
     let mut here = queue.rings.all().filter_map(|consumer| broker.clients.consumers.get(consumer));
     let mut elsewhere = queue.routes.demand.iter().filter(|demand| demand.always_over.is_none());
     here.any(|consumer| consumer.filter.as_ref().is_none_or(&passes))
