@@ -172,11 +172,10 @@ def test_a_client_is_shown_with_its_heartbeat_and_bytes(stocked):
     assert ["TLS", "no"] in lines and ["heartbeat", "timeout", "30s"] in lines
 
 
-@pytest.mark.parametrize(("written", "sent", "warns"), [
-    ("5", 5, False), ("-5", -5, False), ("1.5", 1.5, False), ("2.0", 2.0, False), ("'01234'", "01234", False),
-    ("01234", 1234, True), ("+15550100", 15550100, True), ("1.10", 1.1, True), ("1.0e3", 1000.0, True),
+@pytest.mark.parametrize(("written", "sent"), [
+    ("5", 5), ("-5", -5), ("1.5", 1.5), ("2.0", 2.0), ("'01234'", "01234"),
+    ("01234", "01234"), ("+15550100", "+15550100"), ("1.10", "1.10"), ("1.0e3", "1.0e3"),
 ])
-def test_send_warns_of_a_property_that_loses_characters(stocked, written, sent, warns):
-    done = stocked.cli("send", "SYSTEM.X", "x", "--property", f"code={written}")
-    assert (done.returncode, "'code'" in done.stderr) == (0, warns)
+def test_send_keeps_the_characters_of_a_property(stocked, written, sent):
+    assert stocked.cli("send", "SYSTEM.X", "x", "--property", f"code={written}").returncode == 0
     assert stocked.connect().receiver("SYSTEM.X").receive().properties == {"code": sent}

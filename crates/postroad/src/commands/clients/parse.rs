@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use crate::commands::print;
 use postroad_client::codec::Value;
 
 /// A duration such as `250ms`, `5s`, `2m` or `1h`.
@@ -32,43 +31,23 @@ pub(crate) struct Property {
 }
 
 impl Property {
-    /// Its key and value for REST. A number that would lose characters stays the text that was typed. So does any number for a key
-    /// that `has_type` already: the broker reads the text as that type.
+    /// Its key and value for REST. A number with a point stays the text that was typed for a key that `has_type` already:
+    /// the broker reads the text as that type.
     pub(crate) fn to_json(&self, has_type: impl Fn(&str) -> bool) -> (String, serde_json::Value) {
         let value = match &self.value {
             Value::Double(_) if has_type(&self.key) => self.written.as_str().into(),
             Value::Bool(truth) => (*truth).into(),
-            Value::Long(number) if self.warning().is_none() => (*number).into(),
-            Value::Double(number) if self.warning().is_none() => (*number).into(),
+            Value::Long(number) => (*number).into(),
+            Value::Double(number) => (*number).into(),
             other => other.as_str().unwrap_or(&self.written).into(),
         };
         (self.key.clone(), value)
     }
-
-    /// A warning if the value is a number that has lost characters, as a postcode or a version would.
-    pub(super) fn warning(&self) -> Option<String> {
-        let Self { key, value, written } = self;
-        let sent = match value {
-            Value::Long(number) => number.to_string(),
-            Value::Double(number) if number.fract() == 0.0 => format!("{number:.1}"),
-            Value::Double(number) => number.to_string(),
-            _ => return None,
-        };
-        (sent != *written).then(|| {
-            format!(
-                "property '{key}' is sent as the number {sent}. To send the text {written}, write --property \"{key}='{written}'\""
-            )
-        })
-    }
-}
-
-/// Writes the warnings of these properties to standard error.
-pub(super) fn warn_of(properties: &[Property]) {
-    print::warnings(&properties.iter().filter_map(Property::warning).collect::<Vec<_>>());
 }
 
 /// An application property, `key=value`: a whole number, a number with a point, `true` or `false` have that type; all
-/// else is a string, and so is what stands in single quotes.
+/// else is a string, and so is what stands in single quotes. A number that would lose characters, as a postcode or a version
+/// would, is a string too.
 pub(crate) fn property(text: &str) -> Result<Property, String> {
     let (key, value) = text.split_once('=').ok_or("write KEY=VALUE")?;
     if key.is_empty() {
@@ -84,13 +63,15 @@ fn typed(text: &str) -> Value {
     if let Ok(flag) = text.parse::<bool>() {
         return flag.into();
     }
-    if let Ok(number) = text.parse::<i64>() {
-        return number.into();
-    }
-    match text.parse::<f64>() {
-        Ok(number) if text.contains('.') && number.is_finite() => number.into(),
+    match (text.parse::<i64>(), text.parse::<f64>()) {
+        (Ok(number), _) if number.to_string() == text => number.into(),
+        (_, Ok(number)) if text.contains('.') && with_point(number) == text => number.into(),
         _ => text.into(),
     }
+}
+
+fn with_point(number: f64) -> String {
+    if number.fract() == 0.0 { format!("{number:.1}") } else { number.to_string() }
 }
 
 #[cfg(test)]

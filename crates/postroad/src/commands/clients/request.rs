@@ -24,7 +24,8 @@ pub(crate) struct RequestArgs {
     address: String,
     /// The text; `-` reads it from standard input.
     body: String,
-    /// An application property; may be repeated. Numbers, true and false have that type, 'quoted' text is a string.
+    /// An application property; may be repeated. Numbers, true and false have that type. 'Quoted' text is a string, as are
+    /// 01067 and 1.10, which would lose digits.
     #[arg(long, short = 'p', value_name = "KEY=VALUE", value_parser = parse::property)]
     property: Vec<parse::Property>,
     /// The correlation id; without it, the message id, which is random.
@@ -52,7 +53,6 @@ pub(crate) struct RequestArgs {
 impl RequestArgs {
     pub(super) async fn run(self) -> Result<(), Failure> {
         let body = self.body()?;
-        parse::warn_of(&self.property);
         let client = self.connect.connect().await?;
         let temporary =
             ReceiverOptions { dynamic: true, credit: Credit::Auto(1), ..ReceiverOptions::default() };

@@ -37,7 +37,8 @@ pub(crate) struct SendArgs {
     /// With `-`: every line of standard input is a message.
     #[arg(long, conflicts_with = "count")]
     lines: bool,
-    /// An application property; may be repeated. Numbers, true and false have that type, 'quoted' text is a string.
+    /// An application property; may be repeated. Numbers, true and false have that type. 'Quoted' text is a string, as are
+    /// 01067 and 1.10, which would lose digits.
     #[arg(long, short = 'p', value_name = "KEY=VALUE", value_parser = parse::property)]
     property: Vec<parse::Property>,
     /// Send persistent messages; this is the default.
@@ -136,7 +137,6 @@ impl SendArgs {
             return Err(usage("the rate can't be 0", "set --rate to a value above 0"));
         }
         let mut bodies = self.bodies()?;
-        parse::warn_of(&self.property);
         let client = self.connect.connect().await?;
         // Who publishes to a queue by mistake would never hear of it: a topic without subscribers takes everything.
         let mut properties = Fields::new();
