@@ -86,7 +86,8 @@ def play(site: Site, method: str, is_remote: bool = False) -> None:
     protected = call_every_route(site, holders, method, lambda path: site.broker.api.raw(method, prefix + path, body))
 
     site.connect()
-    assert site.reload("sync")["refused"] == []
+    # A replaced channel may have kept an event that its join has forwarded.
+    assert site.reload("sync discard")["refused"] == []
     for holder in holders:
         holder.release()
     for holder in holders:
