@@ -13,6 +13,7 @@ from urllib.parse import quote, urlencode
 import pytest
 
 from harness import Broker, proves
+from harness.users import PASSWORD
 from test_generated_changes import KINDS, Holder, Join, Site
 
 # Removing messages is the purpose of these routes.
@@ -108,7 +109,10 @@ def test_no_deletion_at_a_named_broker_discards_a_backlog(make_broker: Callable[
 
 
 @pytest.mark.long
-def test_no_deletion_through_a_follower_discards_a_backlog(make_broker: Callable[..., Broker]) -> None:
+def test_no_deletion_through_a_follower_discards_a_backlog(make_broker: Callable[..., Broker], monkeypatch: pytest.MonkeyPatch) -> None:
+    # The members join with this login.
+    monkeypatch.setenv("POSTROAD_USER", "admin")
+    monkeypatch.setenv("POSTROAD_PASSWORD", PASSWORD)
     play(Site(make_broker, True, 0), "DELETE")
 
 
