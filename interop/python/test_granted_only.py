@@ -7,6 +7,7 @@ import pytest
 
 from harness import Client, Refused, await_idle, eventually, proves
 from harness.mqtt import Device
+from harness.ports import free_ports
 from harness.rest import Rest
 from harness.users import PASSWORD, user
 
@@ -74,6 +75,7 @@ def test_a_new_user_gets_only_the_restrictions_of_a_deleted_one(site, restart):
     site.let("again", "user:shop", queue="returns", allow=["send"])
     site.api.must("DELETE", "users", "shop")
     site.let("again", "user:shop", queue="returns", allow=["send"])
+    site.let("orders", "user:shop", queue="orders", allow=["send"], deny=["browse"])
     if restart:
         site.restart(restart)
     create(site, "shop")
@@ -101,6 +103,17 @@ def test_a_user_of_the_file_gets_its_entries_back_only_with_the_same_credentials
     proves("USR-6", "USR-7")
 
 
+@pytest.mark.parametrize("by", ["reload", "restart"])
+def test_an_unchanged_entry_of_the_file_does_not_pass_to_a_new_user(site, by):
+    text = site.config.read_text() + '\n[[authority]]\nwho = "user:shop"\nqueue = "q"\nallow = ["send"]\n'
+    apply(site, text, by)
+    create(site, "shop")
+    site.api.must("DELETE", "users", "shop")
+    apply(site, text, by)
+    create(site, "shop")
+    assert not may(site, "shop", "send", "q")
+
+
 def test_a_file_that_refuses_changes_does_not_pass_its_entries_to_a_new_user(make_broker):
     entry = '[[authority]]\nwho = "user:shop"\nqueue = "q"\nallow = ["send"]\n'
     broker = make_broker(user("root") + entry, broker='changes = "refuse"')
@@ -117,6 +130,7 @@ def test_a_recreated_site_keeps_its_backlog(site, make_broker, tmp_path):
     (tmp_path / "word").write_text(PASSWORD)
     admit()
     site.let("site", "user:B", allow=["send", "receive"])
+    site.let("unrelated", "anyone", topic="weather.>", allow=["receive"])
     far = make_broker(name="B")
     far.link(site, auth={"user": "B", "password_file": str(tmp_path / "word")})
     reader = far.connect("reader").receiver("topic://news/#", durable=True)
@@ -130,7 +144,9 @@ def test_a_recreated_site_keeps_its_backlog(site, make_broker, tmp_path):
     site.restart()
     site.connect(user="root", password=PASSWORD).sender("topic://news/x").send("after", durable=True)
     far.api.must("POST", "links", "A", "start")
-    eventually(lambda: "may not connect" in far.api.must("GET", "links", "A")["reason"])
+    eventually(lambda: far.link_state("A"), "retrying")
+    with pytest.raises((Refused, ConnectionError)):
+        site.connect(user="B", password=PASSWORD)
     assert not may(site, "B", "receive", "topic://news/x") and reader.drain() == []
     site.let("topics", "user:B", topic=BASE, allow=["receive"])
     far.api.must("POST", "links", "A", "stop")
@@ -138,6 +154,30 @@ def test_a_recreated_site_keeps_its_backlog(site, make_broker, tmp_path):
     assert reader.accept(3) == ["before", "between", "after"]
     assert not may(site, "B", "send", "orders")
     proves("USR-7")
+
+
+@pytest.mark.parametrize("is_connected", [False, True])
+def test_a_site_with_the_permissions_of_a_group_keeps_its_backlog_when_its_user_is_deleted(make_broker, tmp_path, is_connected):
+    channel = '[[channel]]\nname = "prices"\nretention = "interest"\ncan_send = true\ncan_receive = true\n'
+    entry = '[[authority]]\nwho = "group:shops"\nallow = ["receive", "send", "link"]\n'
+    hub, account = make_broker(user("admin") + channel + entry, name="hub"), {"password": PASSWORD, "groups": ["shops"]}
+    hub.api.login = ("admin", PASSWORD)
+    hub.api.must("PUT", "users", "shop", body=account)
+    shop = make_broker(channel + '[[channel.named_object]]\nname = "till"\n', name="shop")
+    (tmp_path / "word").write_text(PASSWORD)
+    shop.link(hub, auth={"user": "shop", "password_file": str(tmp_path / "word")})
+    await_idle(hub, shop)
+    sender = hub.connect(user="admin", password=PASSWORD).sender("prices")
+    if not is_connected:
+        shop.stop()
+    sender.send("before", durable=True)
+    hub.api.must("DELETE", "users", "shop")
+    hub.settled()
+    sender.send("between", durable=True)
+    hub.api.must("PUT", "users", "shop", body=account)
+    if not is_connected:
+        shop.start()
+    assert shop.connect().receiver("prices::till").accept(2) == ["before", "between"]
 
 
 def subscribe(broker, name, **options):
@@ -275,6 +315,11 @@ def test_an_operator_neither_reads_nor_removes_a_denied_dead_letter(letters):
     proves("AU-32")
 
 
+def test_a_shorter_time_to_live_does_not_remove_denied_dead_letters(letters):
+    deny_origins(letters, "manage")
+    assert rest(letters, "jo").call("PATCH", "queues", "DLQ", body={"ttl": "1h"}).code == "NOT_AUTHORIZED"
+
+
 def test_an_allow_for_the_dead_letter_queue_overrides_a_deny_for_all_queues(letters):
     letters.let("all", queue=">", deny=["receive"])
     letters.let("letters", queue="DLQ", allow=["receive"])
@@ -297,6 +342,7 @@ def test_a_false_user_id_is_refused_over_mqtt_and_rest(site):
     for name, code in (("root", "NOT_AUTHORIZED"), (7, "NOT_AUTHORIZED"), ("jo", None)):
         answer = rest(site, "jo").call("POST", "messages", body={"to": "q", "properties": {"JMSXUserID": name}})
         assert (answer.code if answer.status >= 400 else None) == code
+    assert rest(site, "jo").call("POST", "messages", body={"to": "q", "properties": {"user-id": "root"}}).code == "NOT_AUTHORIZED"
     device, reasons = Device(site.mqtt_port, "press", user="jo", password=PASSWORD), []
     device.paho.on_publish = lambda _, __, ___, reason, ____: reasons.append(reason.value)
     device.connect()
@@ -335,7 +381,9 @@ def test_the_command_line_prints_no_token_of_a_url(make_broker):
     broker = make_broker('[[link]]\nname = "l"\nenabled = false\naddress = ["ws://127.0.0.1:1/m?token=s3cr3t"]\n')
     broker.config.write_text(broker.config.read_text().replace("s3cr3t", "s3cr3t2"))
     commands = [["config", "diff"], ["config", "reload"], ["link", "alter", "l", "--address", "ws://127.0.0.1:1/m?token=s3cr3t3"]]
-    for command in [*commands, ["status", "--url", f"http://127.0.0.1:{broker.http_port}/?token=s3cr3t"]]:
+    broker.api.must("PUT", "links", "m", body={"address": [f"ws://127.0.0.1:{free_ports(1)[0]}/m?token=s3cr3t"]})
+    eventually(lambda: broker.link_state("m"), "retrying")
+    for command in [*commands, ["link", "list"], ["status", "--url", f"http://127.0.0.1:{broker.http_port}/?token=s3cr3t"]]:
         done = broker.cli(*command)
         assert "?" in done.stdout + done.stderr and "s3cr3t" not in done.stdout + done.stderr
     proves("AU-25")

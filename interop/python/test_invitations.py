@@ -148,9 +148,17 @@ def test_inviting_again_after_a_restore_keeps_permissions_and_backlogs(site, res
     assert [grants(it) for it in sites] == before
 
 
+def test_the_printed_command_keeps_the_permissions_of_a_link_whose_user_was_deleted(site):
+    east, west = site("east"), site("west")
+    must(west, "link", "accept", invite(east, "west"), *BOTH)
+    before = grants(west)
+    east.api.must("DELETE", "users", "west")
+    must(west, *must(east, "link", "invite", "west").split()[1:], "--replace")
+    assert before and grants(west) == before
+
+
 def test_a_new_link_inherits_no_permissions(site):
     east, west = site("east"), site("west")
-    assert must(east, "link", "invite", "west").split()[4:] == ["--allow", "none"]
     must(west, "link", "accept", invite(east, "west"), *BOTH)
     west.api.must("DELETE", "links", "east")
     must(west, "link", "accept", invite(east, "west"))

@@ -136,6 +136,17 @@ def test_the_image_secures_an_open_volume_and_keeps_its_password(make_broker):
     proves("CFG-9")
 
 
+def test_a_generated_password_that_was_replaced_does_not_return(make_broker):
+    broker = make_broker(start=False)
+    by_image(broker)
+    first = broker.api.login
+    broker.stop()
+    assert launch_image(broker, POSTROAD_ADMIN_USER="admin", POSTROAD_ADMIN_PASSWORD="chosen")
+    broker.stop()
+    by_image(broker)
+    assert broker.api.login != first
+
+
 def test_the_image_generates_no_password_in_place_of_a_forgotten_file(secured):
     broker = secured()
     broker.stop()

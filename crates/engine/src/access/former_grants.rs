@@ -9,7 +9,9 @@ use crate::definition::{self, Defined};
 use crate::state::State;
 use crate::storage::Storage;
 use postroad_access::{ADMIN, Person};
-use postroad_model::definition::{AuthoritySettings, Definition, Noun, Plain, Right, UserSettings};
+use postroad_model::definition::{
+    AuthoritySettings, BASE_TOPIC, Definition, Noun, Plain, Right, UserSettings,
+};
 use postroad_model::refusal::Refusal;
 use postroad_record::{Fact, MadeBy, Record};
 use std::collections::{BTreeMap, BTreeSet};
@@ -45,9 +47,14 @@ impl State {
             self.access.entries.of(person).partition(|(_, name, _)| former.iter().any(|it| it == name));
         let hears =
             |entry: &AuthoritySettings| entry.queue.is_empty() && entry.allow.contains(&Right::Receive);
-
+        // An entry for others too may be about unrelated topics.
+        let is_meant = |entry: &AuthoritySettings| {
+            entry.who.strip_prefix("user:") == Some(user)
+                || entry.topic.is_empty()
+                || entry.topic == BASE_TOPIC
+        };
         old.iter().any(|(.., entry)| hears(entry))
-            && !new.iter().any(|(.., entry)| hears(entry))
+            && !new.iter().any(|(.., entry)| hears(entry) && is_meant(entry))
             && self.joins.values().any(|join| join.interested.as_deref().is_some_and(is_its_site))
     }
 

@@ -284,7 +284,8 @@ impl State {
 
     /// Refuses somebody to whom an entry denies to connect, or whom none allows it though one allows it to others.
     pub(crate) fn check_connect(&self, user: &str) -> Result<(), Refusal> {
-        let is_asked = self.access.entries.allows_some(Right::Connect);
+        let is_asked =
+            self.access.entries.allows_some(Right::Connect) || self.access.waiting_sites.contains(user);
         let Verdict { allowed, entry } = self.verdict(user, Right::Connect, &Subject::Broker);
         if allowed || (entry.is_none() && !is_asked) {
             return Ok(());

@@ -642,6 +642,7 @@ impl Operator<'_> {
             (it.ttl, it.expiry_default, it.expiry_max, it.capacity, it.max_bytes, it.honour_capacity)
         };
         if limits(new) != limits(old) {
+            self.change_letters(&source, &Selection::default(), false)?;
             new.expiry_queue.iter().try_for_each(|to| self.may_divert(&source, to, Some(Kind::Queue)))?;
             new.dead_event_store.iter().try_for_each(|to| self.may_divert(&source, to, None))?;
         }

@@ -9,20 +9,15 @@ use postroad_model::message::Message;
 use postroad_model::refusal::{Code, Refusal};
 
 impl State {
-    /// Refuses a message that states another user than this principal's. `has_header` is for STOMP, which has no field for the
-    /// user id, so that its header `user-id` is stored as a property.
-    pub(crate) fn check_stated_user(
-        &self,
-        principal: &str,
-        message: &Message,
-        has_header: bool,
-    ) -> Result<(), Refusal> {
+    /// Refuses a message that states another user than this principal's. STOMP has no field for the user id, so its
+    /// consumers read the property `user-id`.
+    pub(crate) fn check_stated_user(&self, principal: &str, message: &Message) -> Result<(), Refusal> {
         let user = user_name(principal);
         // Some clients write an empty id for none.
         let is_own = |id: &[u8]| {
             id.is_empty() || str::from_utf8(id).is_ok_and(|id| id == user || self.is_login_name(user, id))
         };
-        let is_id = |key: &str| key == "JMSXUserID" || (has_header && key == "user-id");
+        let is_id = |key: &str| key == "JMSXUserID" || key == "user-id";
         // A key may be repeated, and consumers differ in the value that they take.
         let properties = map_entries(message.application_properties()).into_iter().flatten().flatten();
         let mut ids = properties.filter(|entry| entry.key.as_str().is_some_and(is_id));

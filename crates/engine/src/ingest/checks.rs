@@ -62,7 +62,7 @@ impl Broker {
                 || state.person(&client.user).is_none()
                 || federation::recheck_login(state, conn).is_some()
         };
-        match state.check_stated_user(&client.user, message, client.protocol == "stomp") {
+        match state.check_stated_user(&client.user, message) {
             Err(_) if !client.checks_user_id && is_exempt() => Ok(()),
             checked => checked,
         }

@@ -73,8 +73,18 @@ pub(crate) fn undefine(engine: &mut Engine, noun: Noun, name: &str) {
 /// Updates the facts about ACL entries, before a definition is written or deleted.
 fn prepare_access(storage: &mut Storage, noun: Noun, name: &str, new: Option<&Definition>) {
     if noun == Noun::Authority {
-        storage.unmark_former_grant(name);
-        storage.release_denied_topics(name, new.and_then(AuthoritySettings::unwrap));
+        let (old, new) = (
+            definition::plain::<AuthoritySettings>(&storage.state, name),
+            new.and_then(AuthoritySettings::unwrap),
+        );
+        // Another `deny` alone does not grant the entry's `allow` anew.
+        let changes_only_deny = old.zip(new).is_some_and(|(old, new)| {
+            old.deny != new.deny && *new == AuthoritySettings { deny: new.deny.clone(), ..old.clone() }
+        });
+        if !changes_only_deny {
+            storage.unmark_former_grant(name);
+        }
+        storage.release_denied_topics(name, new);
     } else if noun == Noun::Topic && definition::exists(&storage.state, noun, name) != new.is_some() {
         storage.keep_denied_topics(name);
     }
@@ -102,12 +112,16 @@ pub(super) fn define(
     let created = known.is_none();
     // An operator who changes a setting does not take the thing away from the file.
     let stays = known.is_some_and(|known| known.made_by == MadeBy::Configuration);
+    let is_from_file = made_by == MadeBy::Configuration;
     let made_by = if stays && made_by == MadeBy::Operator { MadeBy::Configuration } else { made_by };
     let differs = known.is_none_or(|known| known.definition != definition || known.made_by != made_by);
     if differs {
         storage.state.check_disk(name)?;
     }
-    prepare_access(storage, noun, name, Some(&definition));
+    // A start or a reload repeats the file's entries, and so grants nothing anew.
+    if differs || !is_from_file {
+        prepare_access(storage, noun, name, Some(&definition));
+    }
     if differs {
         attributes::records(name, definition, made_by).for_each(|record| storage.record(record, true));
     }

@@ -318,7 +318,7 @@ impl<'a> SessionManager<'a> {
         }
         let mut checked = state.check_right(&user, Right::Send, &Subject::Topic(topic.clone()));
         if state.person(&user).is_some() && !state.settings.populate_user_id {
-            checked = checked.and_then(|()| state.check_stated_user(&user, &message, false));
+            checked = checked.and_then(|()| state.check_stated_user(&user, &message));
         }
         if let Err(refusal) = checked {
             return tracing::warn!(%client, %topic, error = %refusal, "will message not published");

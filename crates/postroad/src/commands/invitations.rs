@@ -49,7 +49,6 @@ pub(super) fn invite(api: &Api, broker: &str, address: Vec<String>, allowed: All
     if !address.is_empty() {
         body.insert("address".to_owned(), address.into());
     }
-    let is_new = api.find(&Path::of("users").name(broker))?.is_none();
     let answer = api.post(&Path::of("invitations"), body)?.body;
     if api.json {
         return print::json(&answer);
@@ -62,20 +61,11 @@ pub(super) fn invite(api: &Api, broker: &str, address: Vec<String>, allowed: All
          it secret until then: the first broker that uses it connects as {broker}."
     ));
     tell_rights(&invited.may);
-    // An explicit `none` would take away the permissions of a link that is only reconnected.
-    let (allow, meaning) = if is_new {
-        (
-            " --allow none",
-            "grants this broker nothing there. To grant permissions, replace 'none', for example with 'send,receive'",
-        )
-    } else {
-        (
-            "",
-            "keeps the permissions of an existing link there, and gives a new link none. To set them, add --allow",
-        )
-    };
-    print::note(&format!("On {broker}, the command {meaning}."));
-    print::line(&format!("postroad link accept {}{allow}", cell(&invited.invitation)))
+    print::note(&format!(
+        "On {broker}, the command grants a new link nothing, and keeps the permissions of an existing one. To grant permissions, add \
+         for example --allow send,receive."
+    ));
+    print::line(&format!("postroad link accept {}", cell(&invited.invitation)))
 }
 
 /// Makes the link, and waits until it runs.

@@ -15,14 +15,18 @@ pub fn generated_password_file(data_dir: &Path) -> PathBuf {
     data_dir.join(FOLDER).join(GENERATED_ADMIN)
 }
 
-/// Creates the password if the configuration has this administrator, and the data directory has none yet.
+/// Creates the password if the configuration has this administrator, and the data directory has none yet. Deletes it if
+/// the command line names another administrator.
 pub(crate) fn provide(config: &Config) -> Result<(), StorageError> {
     let file = generated_password_file(&config.data_dir);
-    if !is_used(config) {
-        return Ok(());
-    }
     let unusable = |source| StorageError::Folder { folder: config.data_dir.clone(), source };
-    if !file.try_exists().map_err(unusable)? {
+    let exists = file.try_exists().map_err(unusable)?;
+    if !is_used(config) {
+        // A password that the operator has replaced must not return at a later start.
+        let is_replaced = exists && config.development && !config.users.is_empty();
+        return if is_replaced { std::fs::remove_file(&file).map_err(unusable) } else { Ok(()) };
+    }
+    if !exists {
         write_secret(&config.data_dir.join(FOLDER), GENERATED_ADMIN, &random()).map_err(unusable)?;
     }
     tracing::info!(

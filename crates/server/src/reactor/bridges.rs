@@ -9,6 +9,7 @@ use postroad_amqp::InitiateSasl;
 use postroad_api::{LinkState, ask};
 use postroad_bridge::{Bridge, Setup, SharedStatus, Status};
 use postroad_model::definition::{BridgeProtocol, BridgeSettings, Noun, Plain};
+use postroad_model::url::mask_urls;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -178,7 +179,7 @@ impl Caller {
             logins.iter().flat_map(|login| self.settings.address.iter().map(move |it| (login, it)))
         {
             let reason = self.serve(address, login).await?;
-            reasons.push(format!("{address}: {reason}"));
+            reasons.push(format!("{}: {reason}", mask_urls(address)));
             if self.running.status.lock().state == LinkState::Running {
                 return reasons.pop();
             }

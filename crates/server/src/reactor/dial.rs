@@ -18,6 +18,7 @@ use postroad_engine::{Command, ConnId};
 use postroad_model::definition::{Endpoint, LinkAuth, LinkSettings, Transport};
 use postroad_model::mention::Mention;
 use postroad_model::tls::TlsPolicy;
+use postroad_model::url::mask_urls;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -84,7 +85,7 @@ async fn call(dial: &Dial, reactor: &Rc<Reactor>) -> Result<(), String> {
             }
         }
         match ended {
-            Some(reason) => reasons.push(format!("{address}: {reason}")),
+            Some(reason) => reasons.push(format!("{}: {reason}", mask_urls(address))),
             None => return Ok(()),
         }
     }

@@ -4,7 +4,7 @@ use crate::broker::Broker;
 use crate::federation::flow::{Outflow, joins, send, sender};
 use crate::federation::peer::connection::Link;
 use crate::state::State;
-use postroad_model::definition::{Crossing, DestinationKind};
+use postroad_model::definition::{Crossing, DestinationKind, DestinationPattern, LinkLimits};
 use postroad_model::id::FlowKey;
 
 /// The links that send to a peer.
@@ -18,9 +18,16 @@ fn admits(link: &Link, name: &str) -> bool {
     link.limits.admits_all() || link.limits.crossing(DestinationKind::Topic, name) != Crossing::Never
 }
 
+/// The patterns that decide which topics cross: those of `exclude`, and those that admit a topic if there is an `include`.
+fn topic_filters(link: &Link) -> (Vec<&DestinationPattern>, Option<Vec<&DestinationPattern>>) {
+    let LinkLimits { include, r#static, exclude, .. } = &link.limits;
+    let is_of_topics = |it: &&DestinationPattern| it.kind == DestinationKind::Topic;
+    let admitting = || include.iter().chain(r#static).filter(is_of_topics).collect();
+    (exclude.iter().filter(is_of_topics).collect(), (!include.is_empty()).then(admitting))
+}
+
 fn filters_topics(link: &Link) -> bool {
-    !link.settings.include.is_empty()
-        || link.settings.exclude.iter().any(|it| it.kind == DestinationKind::Topic)
+    topic_filters(link) != (Vec::new(), None)
 }
 
 /// Whether links to a peer admit a topic, but none of them is connected. `name` is the topic's name in the network.
@@ -39,7 +46,7 @@ pub(super) fn defers(state: &State, link: &Link, flow: &Outflow) -> bool {
         return others.any(|other| match other.conn {
             Some(_) => !filters_topics(other),
             // A leaf keeps no second copy, so it can't drop what only the absent link admits.
-            None => state.federation.is_leaf() && other.limits != link.limits,
+            None => state.federation.is_leaf() && topic_filters(other) != topic_filters(link),
         });
     }
     let join = joins::join_of(state, flow.queue).and_then(|join| state.joins.get(&join));

@@ -355,11 +355,11 @@ impl State {
         }
     }
 
-    /// Whether it is known as whom the neighbour of a link comes. Not if the user from before the start is gone: it will come as
+    /// Whether it is known as whom the neighbour of a link comes. Not if the link is down and its user is gone: it will come as
     /// another one.
     fn knows_login(&self, link: &Link) -> bool {
-        let is_remembered = link.login.is_some() && link.user().is_none_or(|user| !self.was_deleted(user));
-        link.neighbour.is_some() || is_remembered
+        let is_deleted = link.user().is_some_and(|user| self.was_deleted(user));
+        link.conn.is_some() || (!is_deleted && (link.neighbour.is_some() || link.login.is_some()))
     }
 }
 
