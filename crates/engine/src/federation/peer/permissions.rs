@@ -17,7 +17,8 @@ use crate::store::role::Role;
 use postroad_access::{On, Person, Verdict};
 use postroad_model::definition::{BASE_TOPIC, LinkRights, Right, topics_of_queue};
 use postroad_model::id::StoreKey;
-use postroad_model::mention::without_suggestion;
+use postroad_model::login::user_name;
+use postroad_model::mention::{Mention, without_suggestion};
 use postroad_model::message::Message;
 use postroad_model::refusal::{Code, Refusal};
 use postroad_model::report::ReportOptions;
@@ -364,8 +365,23 @@ impl State {
 }
 
 impl Broker {
+    /// Ends the connections of peers whose users are deleted. Such a peer counts as offline at once, so that it keeps its backlog.
+    fn cut_deleted_users(&mut self) {
+        let state = &self.storage.state;
+        let logins = state.federation.peers.links.values().filter_map(|link| link.conn.zip(link.user()));
+        let deleted = logins.filter(|(_, user)| state.was_deleted(user));
+        for (conn, user) in deleted.map(|(conn, user)| (conn, user_name(user).to_owned())).collect::<Vec<_>>()
+        {
+            let text =
+                format!("the {} was removed, or may no longer connect as a broker", Mention::User(&user));
+            self.hang_up(conn, Refusal::new(Code::NotAuthorized, &user, text));
+            self.disconnect(conn);
+        }
+    }
+
     /// Users, groups or entries have changed: what neighbours bring and get is decided anew.
     pub(in crate::federation) fn review_neighbours(&mut self) {
+        self.cut_deleted_users();
         let state = &mut self.storage.state;
         if state.federation.peers.links.is_empty() {
             return;
