@@ -10,9 +10,9 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 20
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with: { persist-credentials: false }
       - run: rustup default 1.100
       - uses: Swatinem/rust-cache@v2
-      - run: cargo install cargo-deny --version 0.19.0 --locked
+      - run: cargo install cargo-deny --version 0.22.3 --locked
       - run: cargo deny --workspace check advisories

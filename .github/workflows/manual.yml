@@ -10,10 +10,10 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with: { persist-credentials: false }
       - run: rustup default 1.100
-      - uses: actions/setup-python@v6
+      - uses: actions/setup-python@v7
         with: { python-version-file: .python-version }
       - uses: Swatinem/rust-cache@v2
       - run: cargo install mdbook --locked
@@ -23,5 +23,5 @@ jobs:
       - run: python3 -m venv target/python && target/python/bin/pip install -r interop/python/requirements.txt
       - run: target/python/bin/pytest interop/python/with_servers.py
       - run: packaging/build-site
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with: { name: site, path: target/site }

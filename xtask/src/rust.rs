@@ -7,7 +7,7 @@ use crate::report::{Report, Runner};
 use crate::workspace::Workspace;
 use crate::{run, slow, tidy};
 
-/// The release of cargo-deny that `deny` installs when none is there.
+/// The release of cargo-deny that `deny` installs when none is there: the latest on conda-forge, which spares a build.
 const CARGO_DENY: &str = "0.19.0";
 
 /// Leaves jemalloc out of a debug build, of which it would be a third.

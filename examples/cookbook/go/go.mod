@@ -2,4 +2,4 @@ module cookbook
 
 go 1.27
 
-require github.com/Azure/go-amqp v1.7.0
+require github.com/Azure/go-amqp v1.8.0
