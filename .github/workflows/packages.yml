@@ -15,39 +15,43 @@ jobs:
     runs-on: ${{ matrix.runner }}
     timeout-minutes: 120
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with: { persist-credentials: false }
       - run: rustup default 1.100 && sudo apt-get update && sudo apt-get install -y rpm
-      - uses: actions/setup-java@v5
+      - uses: actions/setup-java@v6
         with: { distribution: temurin, java-version: 25 }
       - uses: stCarolas/setup-maven@v5
         with: { maven-version: 3.10.3 }
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: actions/setup-python@v7
+        with: { python-version-file: .python-version }
+      - uses: mamba-org/setup-micromamba@v3
       # A release is built from its sources alone.
       - if: github.event_name != 'push'
         uses: Swatinem/rust-cache@v2
         with: { workspaces: ". -> target/pgo" }
       - run: packaging/with-sysroot cargo xtask pgo && mkdir target/dist
       - run: for kind in archive deb rpm; do "packaging/build-$kind" target/pgo/release/postroad target/dist; done
-      - run: packaging/build-sbom target/dist
+      - run: packaging/sbom.py broker target/dist && packaging/sbom.py mqi target/dist
       - run: sudo packaging/with-sysroot packaging/test-archive target/dist/*.tar.gz
       - run: sudo packaging/test-package target/dist/postroad_*.deb && sudo packaging/test-package target/dist/*.rpm
       - run: packaging/with-sysroot cargo xtask mqi target/mqi && packaging/build-mqi-deb target/mqi target/dist
       - if: matrix.architecture == 'amd64'
         run: cargo xtask jms target/jms/release && packaging/build-jms-archive target/jms/release target/dist
+      - if: matrix.architecture == 'amd64'
+        run: packaging/sbom.py jms target/dist target/jms/release
       - run: sudo --preserve-env=HOME env "PATH=$PATH" packaging/test-image target/pgo/release/postroad
       - run: docker build -t postroad -f packaging/Containerfile . && docker run --rm postroad --version
       - run: docker save --output target/image-${{ matrix.architecture }}.tar postroad
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with: { name: "dist-${{ matrix.architecture }}", path: target/dist }
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with: { name: "image-${{ matrix.architecture }}", path: target/image-*.tar }
 
   macos:
     runs-on: macos-15
     timeout-minutes: 60
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with: { persist-credentials: false, fetch-depth: 0 }
       - run: rustup default 1.100 && packaging/test-install
 
@@ -60,11 +64,11 @@ jobs:
     env:
       GH_TOKEN: ${{ github.token }}
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with: { persist-credentials: false }
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v8
         with: { pattern: dist-*, path: target/dist, merge-multiple: true }
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v8
         with: { pattern: image-*, path: target, merge-multiple: true }
       # Registries take only lower-case names.
       - run: echo "IMAGE=ghcr.io/${GITHUB_REPOSITORY,,}" >> "$GITHUB_ENV" && echo "VERSION=${GITHUB_REF_NAME#v}" >> "$GITHUB_ENV"

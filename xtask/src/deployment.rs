@@ -57,7 +57,9 @@ pub(crate) fn packages(workspace: &Workspace, report: &mut Report) -> Result<(),
             );
         }
     }
-    report.step("bill of materials", run::status(script("build-sbom").arg(&folder))?);
+    for artefact in ["broker", "mqi"] {
+        report.step("bill of materials", run::status(script("sbom.py").arg(artefact).arg(&folder))?);
+    }
     let mut install = script("test-install");
     install.args(["--debug", "--no-default-features", "--target-dir"]).arg(folder.join("install"));
     report.step("cargo install", run::status(&mut install)?);

@@ -43,6 +43,8 @@ pub(crate) fn test(workspace: &Workspace, report: &mut Report) -> Result<(), Str
     lay_out(workspace, &release)?;
     let mut archive = Command::new(workspace.root().join("packaging/build-jms-archive"));
     report.step("jms archive", run::status(archive.arg(&release).arg(&release))?);
+    let mut bill = Command::new(workspace.root().join("packaging/sbom.py"));
+    report.step("jms bill of materials", run::status(bill.arg("jms").arg(&release).arg(&release))?);
     Ok(())
 }
 
