@@ -3,6 +3,7 @@
 
 mod old_copies;
 mod quiet;
+mod upstream;
 
 use crate::{
     Deposed, Entry, Fault, Group, Kind, MemberId, Members, Packet, Past, Position, Saved, TICK_MS, Unchanged,

@@ -9,6 +9,7 @@ mod reports;
 mod sites;
 mod throttle;
 mod timing;
+mod upstream;
 
 pub use backfill::Missing;
 pub use changes::Progress;
@@ -351,7 +352,7 @@ impl Group {
             if report.is_some() {
                 self.write(from, Text::Receiving(term));
             }
-        } else {
+        } else if !self.is_stale_rejection(&message) {
             // `raft` refuses messages that are out of date.
             let _ = self.node.step(message);
         }
@@ -533,6 +534,7 @@ impl Group {
         }
         self.held.push_back(Held { number, since: self.now, bytes, has_vote, writes, messages });
         self.node.advance_append_async(ready);
+        self.shrink_unstable();
         for entry in &safe {
             self.past.note(Position { index: entry.index, term: entry.term });
             if Kind::of(entry) == Kind::Members {

@@ -27,7 +27,7 @@ fn tick(world: &mut World, slow: MemberId) -> Vec<(MemberId, Packet)> {
     held
 }
 
-fn settled() -> (World, [MemberId; 3]) {
+pub(super) fn settled() -> (World, [MemberId; 3]) {
     let mut world = World::new(1, Sabotage::Nothing);
     world.calm(100);
     let roles = world.roles();
@@ -40,7 +40,7 @@ fn settled() -> (World, [MemberId; 3]) {
     (world, roles)
 }
 
-fn propose(world: &mut World, leader: MemberId, bytes: usize) -> u64 {
+pub(super) fn propose(world: &mut World, leader: MemberId, bytes: usize) -> u64 {
     let term = world.group(leader).leading().unwrap();
     world.group(leader).propose(term, Bytes::from(vec![1; bytes])).unwrap()
 }
