@@ -2,7 +2,7 @@
 
 use crate::jolokia::{Failure, MAX_RESPONSE};
 use crate::{Access, Audited, Backend, qualified};
-use chrono::{DateTime, Datelike, Timelike};
+use chrono::{DateTime, SecondsFormat};
 use postroad_adapter::{Body, Draft, id_text};
 use postroad_amqp_codec::decode::Decode;
 use postroad_amqp_codec::{Reader, Value as Amqp};
@@ -136,13 +136,5 @@ fn typed(value: &Amqp) -> Option<(&'static str, Value)> {
 }
 
 fn date(ms: i64) -> Option<String> {
-    let time = DateTime::from_timestamp_millis(ms)?;
-    let day = format!("{:04}-{:02}-{:02}", time.year(), time.month(), time.day());
-    Some(format!(
-        "{day}T{:02}:{:02}:{:02}.{:03}Z",
-        time.hour(),
-        time.minute(),
-        time.second(),
-        ms.rem_euclid(1_000)
-    ))
+    Some(DateTime::from_timestamp_millis(ms)?.to_rfc3339_opts(SecondsFormat::Millis, true))
 }

@@ -85,16 +85,15 @@ pub fn in_utf8(body: Bytes, content_type: &str, is_form: bool) -> Bytes {
 
 /// The names and values of a query or a form.
 pub(crate) fn parameters(text: &str) -> Result<Vec<(String, String)>, Refusal> {
-    let pairs = text.split('&').filter(|pair| !pair.is_empty());
+    let pairs = postroad_model::url::parameters(text).filter(|pair| !pair.text.is_empty());
     if pairs.clone().count() > MAX_PARAMETERS {
         return Err(invalid(
             "parameters",
             format!("a request can contain at most {MAX_PARAMETERS} parameters"),
         ));
     }
-    let pairs = pairs.map(|pair| pair.split_once('=').unwrap_or((pair, "")));
     pairs
-        .map(|(name, value)| Ok((decoded(&name.replace('+', " "))?, decoded(&value.replace('+', " "))?)))
+        .map(|it| Ok((decoded(&it.name.replace('+', " "))?, decoded(&it.value.replace('+', " "))?)))
         .collect()
 }
 

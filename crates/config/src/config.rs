@@ -3,6 +3,7 @@
 use crate::company::{LdapSettings, OauthSettings, Provider};
 use crate::names::Names;
 use crate::telemetry::{LogSettings, TraceSettings};
+use base64::prelude::{BASE64_STANDARD, Engine as _};
 use ipnet::IpNet;
 use postroad_api::Written;
 use postroad_model::definition::UserSettings;
@@ -637,12 +638,7 @@ pub enum Password {
 impl Password {
     /// Whether a text has the form `pbkdf2-sha256:ROUNDS:SALT:HASH`, with salt and hash in Base64. More rounds would stall logins.
     pub(crate) fn is_hash(text: &str) -> bool {
-        let bytes_in = |part: &str| {
-            let digits = part.trim_end_matches('=');
-            let is_base64 = digits.bytes().all(|c| c.is_ascii_alphanumeric() || matches!(c, b'+' | b'/'));
-            (is_base64 && digits.len() % 4 != 1 && part.len() == digits.len().next_multiple_of(4))
-                .then_some(digits.len() * 3 / 4)
-        };
+        let bytes_in = |part: &str| BASE64_STANDARD.decode(part).ok().map(|bytes| bytes.len());
         let parts: Vec<&str> = text.strip_prefix(UserSettings::KEPT).unwrap_or_default().split(':').collect();
         let [rounds, salt, hash] = parts[..] else { return false };
         matches!(

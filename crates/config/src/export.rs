@@ -73,8 +73,8 @@ fn items(value: &mut Value) -> &mut [Value] {
 
 /// Whether a query has a value that is more than a reference to a variable.
 fn has_literal(query: &str) -> bool {
-    query.split('&').any(|pair| {
-        let value = pair.split_once('=').map_or(pair, |(_, value)| value);
+    postroad_model::url::parameters(query).any(|it| {
+        let value = if it.name == it.text { it.text } else { it.value };
         let name = value.strip_prefix(variables::OPEN).and_then(|rest| rest.strip_suffix('}'));
         name.is_none_or(|name| name.contains([':', '}']))
     })

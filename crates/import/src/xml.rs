@@ -2,7 +2,7 @@
 
 use crate::account::{Accountant, Fate, Subject, shown};
 use crate::{Account, Fault, Options, placeholders};
-use roxmltree::{Attribute, Document, Error, ParsingOptions};
+use roxmltree::{Attribute, Document, Error, ParsingOptions, TextPos};
 use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::ops::RangeInclusive;
@@ -46,42 +46,14 @@ pub(crate) fn wrap(text: &str) -> Result<String, Fault> {
         }
         rest = after.trim_start();
     }
-    if let Some(deep) = too_deep(rest) {
-        return Err(Fault::new(line(deep), format!("elements are nested more than {MAX_DEPTH} levels deep")));
-    }
     Ok(format!("{}{BEFORE}{rest}</{WRAPPER}>", "\n".repeat(line(rest) - 1)))
-}
-
-/// The text from the first element on that lies too deep. The parser would run out of stack before it tells.
-fn too_deep(mut rest: &str) -> Option<&str> {
-    let mut depth = 0_usize;
-    while depth <= MAX_DEPTH {
-        rest = rest.split_once('<')?.1;
-        let others = [("!--", "-->"), ("![CDATA[", "]]>"), ("?", "?>"), ("/", ">")];
-        if let Some((start, end)) = others.iter().find(|(start, _)| rest.starts_with(start)) {
-            depth = depth.saturating_sub(usize::from(*start == "/"));
-            rest = rest.split_once(end)?.1;
-            continue;
-        }
-        let mut quote = None;
-        let end = rest.find(|c| {
-            match (quote, c) {
-                (None, '"' | '\'') => quote = Some(c),
-                (Some(open), _) if open == c => quote = None,
-                _ => {}
-            }
-            quote.is_none() && c == '>'
-        })?;
-        depth += usize::from(!rest[..end].ends_with('/'));
-    }
-    Some(rest)
 }
 
 /// Parses wrapped text.
 pub(crate) fn parse(wrapped: &str) -> Result<Document<'_>, Fault> {
     let options = ParsingOptions { nodes_limit: MAX_NODES, ..ParsingOptions::default() };
-    Document::parse_with_options(wrapped, options).map_err(|error| {
-        let line = usize::try_from(error.pos().row).unwrap_or(usize::MAX);
+    let line = |place: TextPos| usize::try_from(place.row).unwrap_or(usize::MAX);
+    let document = Document::parse_with_options(wrapped, options).map_err(|error| {
         let message = match &error {
             Error::UnexpectedCloseTag(open, close, _) if close == WRAPPER => {
                 format!("the file ends before element '{}' is closed", shown(open))
@@ -98,8 +70,16 @@ pub(crate) fn parse(wrapped: &str) -> Result<Document<'_>, Fault> {
             Error::NodesLimitReached => format!("more than {MAX_NODES} elements"),
             other => format!("invalid XML: {}", shown(&without_place(other))),
         };
-        Fault::new(line, message)
-    })
+        Fault::new(line(error.pos()), message)
+    })?;
+    // The importers recurse. An element's ancestors include itself, the wrapper and the root.
+    if let Some(deep) =
+        document.descendants().find(|it| it.is_element() && it.ancestors().nth(MAX_DEPTH + 2).is_some())
+    {
+        let message = format!("elements are nested more than {MAX_DEPTH} levels deep");
+        return Err(Fault::new(line(document.text_pos_at(deep.range().start)), message));
+    }
+    Ok(document)
 }
 
 /// The parser's message without its own line and column.

@@ -3,6 +3,8 @@
 use crate::refusal::{Code, Refusal};
 use crate::report::ReportOptions;
 use crate::settings::Binding;
+use crate::url::{Parameter, parameters};
+use percent_encoding::percent_decode_str;
 use std::fmt;
 
 /// The kind of thing that an address names.
@@ -160,8 +162,7 @@ fn parse_queue_form(
 
 fn parse_options(whole: &str, text: &str) -> Result<Options, Refusal> {
     let mut options = Options::default();
-    for pair in text.split('&').filter(|p| !p.is_empty()) {
-        let (key, value) = pair.split_once('=').unwrap_or((pair, ""));
+    for Parameter { name: key, value, .. } in parameters(text).filter(|it| !it.text.is_empty()) {
         match key {
             "priority" => options.priority = optional(whole, key, value, |n: &u8| *n <= 9)?,
             "persistence" => {
@@ -214,41 +215,15 @@ fn bad(whole: &str, why: &str) -> Refusal {
 /// Decodes `%HH`; a `%` that two hex digits do not follow is itself (ADR-5).
 #[must_use]
 pub fn unescape(text: &str) -> String {
-    if !text.contains('%') {
-        return text.to_owned();
-    }
-    let bytes = text.as_bytes();
-    let mut out = Vec::with_capacity(bytes.len());
-    let mut at = 0;
-    while let Some(&byte) = bytes.get(at) {
-        match escape_at(bytes, at) {
-            Some(decoded) => {
-                out.push(decoded);
-                at += 3;
-            }
-            None => {
-                out.push(byte);
-                at += 1;
-            }
-        }
-    }
     // An escape can spell bytes that are no UTF-8; then the text is taken as it was written.
-    String::from_utf8(out).unwrap_or_else(|_| text.to_owned())
-}
-
-fn escape_at(bytes: &[u8], at: usize) -> Option<u8> {
-    let digit = |i: usize| bytes.get(i).and_then(|b| char::from(*b).to_digit(16));
-    if bytes.get(at) != Some(&b'%') {
-        return None;
-    }
-    u8::try_from(digit(at + 1)? * 16 + digit(at + 2)?).ok()
+    percent_decode_str(text).decode_utf8().map_or_else(|_| text.to_owned(), String::from)
 }
 
 /// Escapes what would not read back as itself (ADR-5).
 fn escape(f: &mut fmt::Formatter<'_>, text: &str) -> fmt::Result {
     let bytes = text.as_bytes();
     for (at, c) in text.char_indices() {
-        let reads_as_escape = escape_at(bytes, at).is_some();
+        let reads_as_escape = matches!(bytes[at..], [b'%', high, low, ..] if high.is_ascii_hexdigit() && low.is_ascii_hexdigit());
         if matches!(c, '@' | '?') || reads_as_escape {
             write!(f, "%{:02X}", u32::from(c))?;
         } else {

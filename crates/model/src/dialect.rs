@@ -3,9 +3,10 @@
 use crate::address::{Address, Kind, unescape};
 use crate::name::{MAX_NAME_BYTES, is_in_queue_names, shorten};
 use crate::refusal::{Code, Refusal};
+use crate::url::{Parameter, parameters};
+use percent_encoding::percent_encode_byte;
 use postroad_topics::{DOTTED, has_wildcards};
 use serde::{Deserialize, Serialize};
-use std::fmt::Write as _;
 use std::sync::Arc;
 
 /// The prefix of ActiveMQ's advisory topics.
@@ -481,11 +482,8 @@ pub fn escaped(name: &str, is_allowed: impl Fn(char) -> bool) -> String {
     for c in name.chars() {
         if is_allowed(c) {
             text.push(c);
-            continue;
-        }
-        for byte in c.encode_utf8(&mut [0; 4]).bytes() {
-            // Invariant: writing to a String can't fail.
-            let _ = write!(text, "%{byte:02X}");
+        } else {
+            text.extend(c.encode_utf8(&mut [0; 4]).bytes().map(percent_encode_byte));
         }
     }
     text
@@ -494,8 +492,7 @@ pub fn escaped(name: &str, is_allowed: impl Fn(char) -> bool) -> String {
 /// The options of a consumer, and the rest of the query with its `?`.
 fn read_options(whole: &str, query: &str) -> Result<(ConsumerOptions, String), Refusal> {
     let (mut options, mut others) = (ConsumerOptions::default(), String::new());
-    for pair in query.split('&') {
-        let (key, value) = pair.split_once('=').unwrap_or((pair, ""));
+    for Parameter { text: pair, name: key, value } in parameters(query) {
         let bad = |what| refusal(Code::BadAddress, whole, &format!("is invalid: {} {what}", shorten(key)));
         let flag = || value.to_ascii_lowercase().parse::<bool>().map_err(|_| bad("must be true or false"));
         let no_number = |_| bad("must be a whole number");

@@ -21,9 +21,7 @@ pub fn id_text(id: MessageId) -> String {
 /// The id that [`id_text`] has made this text of, so that an answer brings the id of its question.
 #[must_use]
 pub fn id_of(text: &str) -> MessageId {
-    let bytes = |digits: &str| -> Option<Vec<u8>> {
-        (0..digits.len()).step_by(2).map(|at| u8::from_str_radix(digits.get(at..at + 2)?, 16).ok()).collect()
-    };
+    let bytes = |digits: &str| data_encoding::HEXLOWER_PERMISSIVE.decode(digits.as_bytes()).ok();
     let typed = || match text.strip_prefix("ID:AMQP_")?.split_once(':')? {
         ("BINARY", digits) => Some(MessageId::Binary(bytes(digits)?.into())),
         ("ULONG", digits) => digits.parse().ok().map(MessageId::Ulong),

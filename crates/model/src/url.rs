@@ -28,6 +28,25 @@ impl<'a> UrlParts<'a> {
     }
 }
 
+/// One part of a query, as it is written: nothing is percent-decoded.
+#[derive(Clone, Copy)]
+pub struct Parameter<'a> {
+    /// The whole part. It is empty between two `&`.
+    pub text: &'a str,
+    /// The text before the first `=`.
+    pub name: &'a str,
+    /// The text behind the first `=`; empty without one.
+    pub value: &'a str,
+}
+
+/// The parts of a query, which is the text behind a `?`.
+pub fn parameters(query: &str) -> impl Iterator<Item = Parameter<'_>> + Clone {
+    query.split('&').map(|text| {
+        let (name, value) = text.split_once('=').unwrap_or((text, ""));
+        Parameter { text, name, value }
+    })
+}
+
 /// Host and port of `HOST`, `HOST:PORT`, `[IPV6]` or `[IPV6]:PORT`. The host has no brackets.
 ///
 /// # Errors

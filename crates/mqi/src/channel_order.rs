@@ -64,11 +64,9 @@ fn draw(weights: &[u64], seed: u64) -> Vec<usize> {
     let mut order = Vec::new();
     let mut state = seed;
     while !left.is_empty() {
-        state = state.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mixed = (state ^ (state >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
         let total: u64 = left.iter().map(|position| weights[*position]).sum();
-        let mut drawn = (mixed ^ (mixed >> 31)) % total;
+        let mut drawn = postroad_model::hash::mix(state) % total;
+        state = state.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut index = 0;
         while drawn >= weights[left[index]] {
             drawn -= weights[left[index]];

@@ -57,11 +57,8 @@ impl Charset {
     pub(crate) fn decode(self, bytes: &[u8]) -> Option<String> {
         match self {
             Self::Utf8 => String::from_utf8(bytes.to_vec()).ok(),
-            Self::Utf16 { is_little } => {
-                let (pairs, []) = bytes.as_chunks::<2>() else { return None };
-                let unit = if is_little { u16::from_le_bytes } else { u16::from_be_bytes };
-                char::decode_utf16(pairs.iter().copied().map(unit)).map(Result::ok).collect()
-            }
+            Self::Utf16 { is_little: true } => String::from_utf16le(bytes).ok(),
+            Self::Utf16 { is_little: false } => String::from_utf16be(bytes).ok(),
             Self::Direct(last) => {
                 bytes.iter().map(|byte| (*byte <= last).then_some(char::from(*byte))).collect()
             }

@@ -6,6 +6,7 @@
 use crate::entries::{Broker, Entries};
 use crate::entry::{Key, Reach, Value, size};
 use crate::say::{Changes, Say, Version};
+use postroad_model::hash::mix;
 use postroad_model::id::BrokerId;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -555,12 +556,4 @@ fn digest(id: BrokerId, version: Version) -> u64 {
     [word(high), word(low), version.incarnation, version.number]
         .into_iter()
         .fold(0, |sum, word| mix(sum ^ word))
-}
-
-/// The finaliser of SplitMix64, which spreads each bit over all.
-const fn mix(word: u64) -> u64 {
-    let word = word.wrapping_add(0x9e37_79b9_7f4a_7c15);
-    let word = (word ^ (word >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-    let word = (word ^ (word >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-    word ^ (word >> 31)
 }

@@ -4,6 +4,7 @@ use crate::{IdRange, StoredEvent};
 use bytes::Bytes;
 use postroad_model::annotations::Repeat;
 use postroad_model::id::{ObjectKey, StoreKey, StoreUid, WallMs};
+use postroad_model::message_id::hex;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -21,12 +22,7 @@ pub struct Xid {
 /// `FORMAT:GLOBAL:BRANCH`, all in hexadecimal digits.
 impl fmt::Display for Xid {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:x}", self.format)?;
-        for id in [&self.global, &self.branch] {
-            f.write_str(":")?;
-            id.iter().try_for_each(|byte| write!(f, "{byte:02x}"))?;
-        }
-        Ok(())
+        write!(f, "{:x}:{}:{}", self.format, hex(&self.global), hex(&self.branch))
     }
 }
 

@@ -1,7 +1,7 @@
 //! The parts of a publisher's header that belong to the publication, and reach its subscribers (QC-14).
 
 use crate::{Command, NAMES, Version};
-use chrono::{DateTime, Datelike, Timelike};
+use chrono::DateTime;
 use postroad_amqp_codec::Value;
 
 /// Fields that the broker passes on without reading them.
@@ -127,10 +127,7 @@ impl Content {
 pub fn date_and_time(ms: i64) -> (String, String) {
     let time = DateTime::from_timestamp_millis(ms).unwrap_or_default();
     let hundredths = time.timestamp_subsec_millis() / 10;
-    (
-        format!("{:04}{:02}{:02}", time.year(), time.month(), time.day()),
-        format!("{:02}{:02}{:02}{hundredths:02}", time.hour(), time.minute(), time.second()),
-    )
+    (time.format("%Y%m%d").to_string(), format!("{}{hundredths:02}", time.format("%H%M%S")))
 }
 
 /// Whether the name of a field is none of IBM MQ's.

@@ -198,14 +198,10 @@ fn decode(bytes: &[u8], charset: u32, is_little: bool) -> Option<Result<String, 
     if charset == UTF_8 || charset == 0 {
         return Some(String::from_utf8(before_nul(bytes).to_vec()).map_err(|_| ()));
     }
-    UTF_16.contains(&charset).then(|| {
-        let pairs = bytes
-            .as_chunks()
-            .0
-            .iter()
-            .map(|&pair| if is_little { u16::from_le_bytes(pair) } else { u16::from_be_bytes(pair) });
-        char::decode_utf16(pairs.take_while(|unit| *unit != 0)).collect::<Result<String, _>>().map_err(|_| ())
-    })
+    let text =
+        bytes.as_chunks::<2>().0.split(|unit| *unit == [0, 0]).next().unwrap_or_default().as_flattened();
+    let decode = if is_little { String::from_utf16le } else { String::from_utf16be };
+    UTF_16.contains(&charset).then(|| decode(text).map_err(|_| ()))
 }
 
 /// Reads the folder `psc`.

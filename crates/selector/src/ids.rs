@@ -7,9 +7,7 @@ const BINARY: &str = "ID:AMQP_BINARY:";
 pub const HASHED_ID: &[u8; 8] = b"AMQ HASH";
 
 fn bytes_of(digits: &str) -> Option<Vec<u8>> {
-    let is_hex = !digits.is_empty() && digits.bytes().all(|it| it.is_ascii_hexdigit());
-    let byte = |at| u8::from_str_radix(digits.get(at..at + 2)?, 16).ok();
-    if is_hex { (0..digits.len()).step_by(2).map(byte).collect() } else { None }
+    data_encoding::HEXUPPER_PERMISSIVE.decode(digits.as_bytes()).ok().filter(|bytes| !bytes.is_empty())
 }
 
 fn binary_text(bytes: &[u8]) -> Box<str> {

@@ -226,7 +226,7 @@ fn ends_with_high_surrogate(chunk: &[u8]) -> bool {
 }
 
 fn utf8(bytes: &[u8]) -> io::Result<&str> {
-    str::from_utf8(bytes).map_err(|_| error("it is neither UTF-8 nor UTF-16: save the file as UTF-8"))
+    str::from_utf8(bytes).map_err(|_| error("it is not valid UTF-8: save the whole file as UTF-8 text"))
 }
 
 /// The library's error without its position, which counts from the value and not from the file.

@@ -1,7 +1,7 @@
 //! Text files as people save them: with a byte-order mark (BOM), in UTF-16, with any line ends.
 //!
-//! Every file that a user writes is read here, so each gives the same result as a clean UTF-8 file. A file whose encoding would
-//! be a guess is refused with [`io::ErrorKind::InvalidData`], its line and the cause.
+//! Every file that a user writes is read here, so each gives the same result as a clean UTF-8 file. Invalid bytes and NULs are
+//! refused with [`io::ErrorKind::InvalidData`], their line and the remedy.
 
 mod encoding;
 mod json_objects;
@@ -13,6 +13,7 @@ pub use json_objects::JsonObjects;
 pub use product::product;
 pub use properties::properties;
 
+use encoding_rs::{UTF_8, WINDOWS_1252};
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
@@ -55,61 +56,44 @@ fn check_size(bytes: u64) -> io::Result<()> {
 /// The text in these bytes. Its lines end with LF.
 ///
 /// # Errors
-/// The bytes are neither Unicode nor in an encoding that they declare.
+/// The bytes have a NUL, or are not valid in their encoding: that of their BOM, else that of their XML declaration, else UTF-8.
 pub fn text(bytes: Vec<u8>) -> io::Result<String> {
-    let text = String::from_utf8(encoding::declared(encoding::unicode(bytes)?)?);
-    text.map(tidy).map_err(|error| encoding::unknown(&error))
+    encoding::decode(&bytes, encoding::declared(&bytes)).map(tidy)
 }
 
-/// As [`text`], for formats in which a line that is not Unicode is Latin-1, or does not matter.
+/// As [`text`], but a file without a BOM that is not UTF-8 is Latin-1. Java reads its properties by this rule, and PEM allows any
+/// bytes around its blocks.
 ///
 /// # Errors
-/// The bytes begin as UTF-16 or UTF-32 does, and can't be read so.
+/// The bytes have a NUL, or are not valid in the encoding of their BOM.
 pub fn text_or_latin1(bytes: Vec<u8>) -> io::Result<String> {
-    let bytes = encoding::unicode(bytes)?;
-    // One line from another editor changes the meaning of no other line.
-    let lines = bytes.split_inclusive(|byte| matches!(byte, b'\n' | b'\r'));
-    let read = lines
-        .map(|line| str::from_utf8(line).map_or_else(|_| encoding_rs::mem::decode_latin1(line), Into::into));
-    Ok(tidy(read.collect()))
+    encoding::decode(&bytes, if str::from_utf8(&bytes).is_ok() { UTF_8 } else { WINDOWS_1252 }).map(tidy)
 }
 
 /// Makes all line ends LF. Drops what joining files leaves: a BOM at the start of a line, and the Ctrl-Z of DOS at the end.
-fn tidy(text: String) -> String {
-    if !text.contains(['\r', '\u{feff}', '\u{1a}']) {
-        return text;
-    }
-    let mut tidy = String::with_capacity(text.len());
-    for part in text.trim_end_matches('\u{1a}').split_inclusive('\n') {
-        let whole = part.strip_suffix('\n').map(|line| line.trim_end_matches('\r'));
-        tidy.push_str(&whole.unwrap_or(part).trim_start_matches('\u{feff}').replace('\r', "\n"));
-        tidy.extend(whole.map(|_| '\n'));
-    }
-    tidy
+fn tidy(mut text: String) -> String {
+    text.truncate(text.trim_end_matches('\u{1a}').len());
+    let ends = ["\r\r\n", "\r\n", "\r", "\n\u{feff}"];
+    ends.into_iter().fold(text, |text, end| if text.contains(end) { text.replace(end, "\n") } else { text })
 }
 
-/// The lines in these bytes, without their ends. Lines that are not Unicode keep their bytes.
+/// The lines in these bytes, without their ends.
 /// A CR alone ends a line only where there is no LF: formats such as HL7 have it inside of their records.
 ///
 /// # Errors
-/// As for [`text_or_latin1`].
-pub fn lines(bytes: Vec<u8>) -> io::Result<Vec<Vec<u8>>> {
-    let bytes = encoding::unicode(bytes)?;
-    let end = if bytes.contains(&b'\n') { b'\n' } else { b'\r' };
-    let lines = bytes.split_inclusive(|byte| *byte == end);
-    let bare = lines.map(|line| line.strip_suffix(b"\r\n").or(line.strip_suffix(&[end])).unwrap_or(line));
-    Ok(bare.map(<[u8]>::to_vec).collect())
+/// As for [`password`].
+pub fn lines(bytes: Vec<u8>) -> io::Result<Vec<String>> {
+    let text = encoding::decode(&bytes, UTF_8)?;
+    let text = if text.contains('\n') { text } else { text.replace('\r', "\n") };
+    Ok(text.lines().map(str::to_owned).collect())
 }
 
 /// The password in the bytes of a file: everything but the line ends behind it.
 ///
 /// # Errors
-/// The bytes are not Unicode. The message shows none of them.
+/// The bytes have a NUL, or are neither UTF-8 nor UTF-16 with a BOM. The message shows none of them.
 pub fn password(bytes: Vec<u8>) -> io::Result<String> {
-    let text = String::from_utf8(encoding::unicode(bytes)?);
-    let text =
-        text.map_err(|_| invalid("it is neither UTF-8 nor UTF-16: save the file as UTF-8".to_owned()))?;
-    Ok(secret(&text).to_owned())
+    Ok(secret(&encoding::decode(&bytes, UTF_8)?).to_owned())
 }
 
 /// A secret from a file or an environment variable. A line end after it is not part of it.

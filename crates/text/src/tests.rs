@@ -4,12 +4,11 @@ use super::*;
 fn saved(text: &str) -> Vec<Vec<u8>> {
     let mut forms = Vec::new();
     for end in ["\n", "\r\n", "\r"] {
-        for mark in ["", "\u{feff}"] {
-            let text = format!("{mark}{}", text.replace('\n', end));
-            forms.push(text.encode_utf16().flat_map(u16::to_le_bytes).collect());
-            forms.push(text.encode_utf16().flat_map(u16::to_be_bytes).collect());
-            forms.push(text.into_bytes());
-        }
+        let text = text.replace('\n', end);
+        let marked = format!("\u{feff}{text}");
+        forms.push(marked.encode_utf16().flat_map(u16::to_le_bytes).collect());
+        forms.push(marked.encode_utf16().flat_map(u16::to_be_bytes).collect());
+        forms.extend([marked.into_bytes(), text.into_bytes()]);
     }
     forms
 }
@@ -18,7 +17,7 @@ fn saved(text: &str) -> Vec<Vec<u8>> {
 fn every_form_of_a_file_gives_the_same() {
     for form in saved("* Süd\n\nsite=Ost €\n") {
         assert_eq!(text(form.clone()).unwrap(), "* Süd\n\nsite=Ost €\n");
-        assert_eq!(lines(form.clone()).unwrap(), ["* Süd", "", "site=Ost €"].map(str::as_bytes));
+        assert_eq!(lines(form.clone()).unwrap(), ["* Süd", "", "site=Ost €"]);
         assert_eq!(properties(form).unwrap()["site"], "Ost €");
     }
     for form in saved("geheim ü\n") {
@@ -28,12 +27,12 @@ fn every_form_of_a_file_gives_the_same() {
 }
 
 #[test]
-fn a_declared_encoding_counts_unless_the_file_is_utf8() {
+fn a_declared_encoding_counts() {
     for (label, bytes, expected) in [
         ("ISO-8859-1", &b"S\xfcd"[..], "Süd"),
         ("windows-1251", b"\xde\xe3", "Юг"),
         ("Shift_JIS", b"\x93\xec", "南"),
-        ("ISO-8859-1", "Süd".as_bytes(), "Süd"),
+        ("ISO-8859-1", b"S\xc3\xbcd", "SÃ¼d"),
         ("UTF-16", "Süd".as_bytes(), "Süd"),
     ] {
         let head = format!("<?xml version='1.0' encoding = '{label}'?>\n");
@@ -44,23 +43,41 @@ fn a_declared_encoding_counts_unless_the_file_is_utf8() {
 #[test]
 fn an_encoding_is_never_guessed() {
     for (bytes, cause) in [
-        (&b"a\r\n* S\xfcd"[..], "line 2 is not valid UTF-8 (byte 0xFC)"),
+        (&b"a\r\n* S\xfcd"[..], "line 2 is not valid UTF-8"),
         (b"<?xml version='1.0' encoding='UTF-8'?>\r\r\xfc", "line 3 is not valid UTF-8"),
-        (b"\xff\xfea\0\n\0b", "line 2 is not UTF-16LE"),
-        (b"\xff\xfe\0\0a\0\0\0", "UTF-32"),
-        (b"\xc4\xc5\xc6\x40\xd8\xd3", "EBCDIC"),
-        (b"\x1f\x8b\x08", "gzip"),
+        (b"\xff\xfea\0\n\0b", "line 2 is not valid UTF-16LE"),
+        (b"\xfe\xff\0a\xd8\x00\0b", "line 1 is not valid UTF-16BE"),
+        (b"\xff\xfe\0\0a\0\0\0", "line 1 contains a NUL"),
+        (b"a\0b\0", "line 1 contains a NUL"),
+        (b"one\n\0t\0w\0o", "line 2 contains a NUL"),
+        (b"\xc4\xc5\xc6\x40\xd8\xd3", "line 1 is not valid UTF-8"),
     ] {
-        let error = text(bytes.to_vec()).unwrap_err();
-        assert!(error.kind() == io::ErrorKind::InvalidData && error.to_string().contains(cause), "{error}");
+        for error in [text(bytes.into()).err(), lines(bytes.into()).err(), password(bytes.into()).err()] {
+            let error = error.unwrap();
+            assert!(
+                error.kind() == io::ErrorKind::InvalidData && error.to_string().starts_with(cause),
+                "{error}"
+            );
+        }
     }
-    assert!(!password(b"s\xfcd".to_vec()).unwrap_err().to_string().contains("FC"));
 }
 
 #[test]
-fn lines_keep_bytes_that_are_no_line_end() {
-    let read = lines(b"MSH|a\rPID|b\nS\xfcd\r\n\0\x01\nlast".to_vec()).unwrap();
-    assert_eq!(read, [&b"MSH|a\rPID|b"[..], b"S\xfcd", b"\0\x01", b"last"]);
+fn a_stream_follows_its_bom() {
+    for form in saved("{\"a\": \"ü\"}") {
+        let mut objects = JsonObjects::new(unicode_stream(&form[..]).unwrap());
+        assert!(objects.next_object().unwrap() && objects.next_member().unwrap().is_some());
+        assert_eq!(objects.string().unwrap(), "ü");
+    }
+    for invalid in [&b"{\0}\0"[..], b"\0{\0}", b"\xff\xfe{\0\0\xd8}\0"] {
+        assert_eq!(unicode_stream(invalid).err().unwrap().kind(), io::ErrorKind::InvalidData);
+    }
+}
+
+#[test]
+fn a_line_keeps_a_cr_that_is_no_line_end() {
+    let read = lines("MSH|a\rPID|b\nSüd\r\n\nlast".into()).unwrap();
+    assert_eq!(read, ["MSH|a\rPID|b", "Süd", "", "last"]);
     assert!(lines(Vec::new()).unwrap().is_empty());
 }
 
@@ -104,9 +121,7 @@ fn files_of_other_products_are_called_by_their_names() {
 }
 
 #[test]
-fn properties_in_two_encodings_are_not_misread() {
-    let read = properties(b"# f\xfcr\na=\xc3\xb6\nb=\xf6\n".to_vec()).unwrap();
-    assert_eq!([&read["a"], &read["b"]], ["ö", "ö"]);
+fn properties_with_appended_utf16_are_refused() {
     let appended = properties(b"site=berlin\r\nkey=old\r\nk\0e\0y\0=\0n\0\r\0\n\0".to_vec()).unwrap_err();
-    assert!(appended.to_string().contains("line 3 contains NUL bytes"), "{appended}");
+    assert!(appended.to_string().contains("line 3 contains a NUL"), "{appended}");
 }

@@ -1,8 +1,7 @@
 //! The forms in which keys and certificates come. PEM and DER are read. The others are named, with the command that converts them.
 
 use crate::FileError;
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
+use ::pem::{EncodeConfig, LineEnding, Pem};
 use pkcs8::EncryptedPrivateKeyInfoRef;
 use rustls::pki_types::PrivateKeyDer;
 use rustls::pki_types::pem::{self, PemObject};
@@ -19,7 +18,6 @@ const ENCRYPTED: &str = "the key is encrypted with a passphrase. Give a broker i
                          command in --tls-key-password-file, or decrypt it with 'openssl pkey -in FILE -out key.pem'";
 const OLD_ENCRYPTED: &str = "the key has a passphrase, but another form than PKCS#8 with PBES2 in PEM. Convert it with \
                              'openssl pkey -in FILE -aes256 -out key.pem', or without -aes256 to decrypt it";
-const ENCRYPTED_LABEL: &str = "ENCRYPTED PRIVATE KEY-----";
 const PKCS7: &str =
     "it is a PKCS#7 bundle. Convert it with 'openssl pkcs7 -in FILE -print_certs -out certificate.pem'";
 const PKCS7_DER: &str = "it is a PKCS#7 bundle. Convert it with 'openssl pkcs7 -inform DER -in FILE -print_certs -out certificate.pem'";
@@ -56,11 +54,7 @@ pub fn read_pem(file: &Path) -> Result<String, FileError> {
     if let Some(form) = binary_form(file, &bytes) {
         return Err(named(file, form));
     }
-    match der_as_pem(&bytes) {
-        Some(text) => Ok(text),
-        // Text around the blocks may be in any encoding.
-        None => postroad_text::text_or_latin1(bytes).map_err(unreadable),
-    }
+    der_as_pem(&bytes).map_or_else(|| postroad_text::text_or_latin1(bytes).map_err(unreadable), Ok)
 }
 
 /// All things of one kind in a file, at least one.
@@ -77,10 +71,23 @@ pub(crate) fn all<T: PemObject>(file: &Path, thing: &str) -> Result<Vec<T>, File
 /// As [`read_pem`], and if the passphrase is wrong.
 pub fn read_key_pem(file: &Path, passphrase: Option<&str>) -> Result<String, FileError> {
     let text = read_pem(file)?;
-    match passphrase.zip(text.split(ENCRYPTED_LABEL).nth(1)) {
-        Some((passphrase, block)) => decrypt(file, block, passphrase),
-        None => Ok(text),
-    }
+    let Some(passphrase) = passphrase else { return Ok(text) };
+    let blocks = ::pem::parse_many(&text)
+        .map_err(|error| FileError::new(file, format!("it is not a PEM file: {error}")))?;
+    let Some(block) = blocks.iter().find(|block| block.tag() == "ENCRYPTED PRIVATE KEY") else {
+        return Ok(text);
+    };
+    let encrypted = EncryptedPrivateKeyInfoRef::try_from(block.contents()).ok();
+    let encrypted = encrypted.filter(|key| key.encryption_algorithm.pbes2().is_some());
+    let plain = encrypted.ok_or_else(|| named(file, OLD_ENCRYPTED))?.decrypt(passphrase);
+    let plain = plain.map_err(|_| FileError::new(file, "the passphrase does not decrypt the key"))?;
+    Ok(pem_block("PRIVATE KEY", plain.as_bytes()))
+}
+
+/// DER as a block of PEM with this label.
+#[must_use]
+pub fn pem_block(label: &str, der: &[u8]) -> String {
+    ::pem::encode_config(&Pem::new(label, der), EncodeConfig::new().set_line_ending(LineEnding::LF))
 }
 
 /// The first private key in a file.
@@ -88,22 +95,6 @@ pub(crate) fn key(file: &Path, passphrase: Option<&str>) -> Result<PrivateKeyDer
     let text = read_key_pem(file, passphrase)?;
     PrivateKeyDer::from_pem_slice(text.as_bytes())
         .map_err(|error| refusal(file, &text, "private key", &error))
-}
-
-/// `block` is the text behind the first line of a PEM block.
-fn decrypt(file: &Path, block: &str, passphrase: &str) -> Result<String, FileError> {
-    let digits: String = block.split('-').next().unwrap_or_default().split_whitespace().collect();
-    let der = STANDARD
-        .decode(digits)
-        .map_err(|error| FileError::new(file, format!("it is not a PEM file: {error}")))?;
-    let encrypted = EncryptedPrivateKeyInfoRef::try_from(der.as_slice()).ok();
-    let encrypted = encrypted.filter(|key| key.encryption_algorithm.pbes2().is_some());
-    let plain = encrypted.ok_or_else(|| named(file, OLD_ENCRYPTED))?.decrypt(passphrase);
-    let plain = plain.map_err(|_| FileError::new(file, "the passphrase does not decrypt the key"))?;
-    Ok(format!(
-        "-----BEGIN PRIVATE KEY-----\n{}\n-----END PRIVATE KEY-----\n",
-        STANDARD.encode(plain.as_bytes())
-    ))
 }
 
 fn refusal(file: &Path, text: &str, thing: &str, error: &pem::Error) -> FileError {
@@ -159,9 +150,7 @@ fn der_as_pem(mut bytes: &[u8]) -> Option<String> {
                 _ => (&[][..], "PRIVATE KEY"),
             }
         };
-        let lines: Vec<_> =
-            bytes[..bytes.len() - rest.len()].chunks(48).map(|line| STANDARD.encode(line)).collect();
-        text.push_str(&format!("-----BEGIN {label}-----\n{}\n-----END {label}-----\n", lines.join("\n")));
+        text.push_str(&pem_block(label, &bytes[..bytes.len() - rest.len()]));
         bytes = rest;
     }
     Some(text)

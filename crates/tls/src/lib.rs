@@ -17,7 +17,7 @@ mod vouching;
 pub use authority::{Authority, IssueError, Issued, Made, SERVER_DAYS, make};
 pub use error::{FileError, HandshakeFailure, reason};
 pub use facts::Facts;
-pub use forms::{read_key_pem, read_pem};
+pub use forms::{pem_block, read_key_pem, read_pem};
 pub use identity::Identity;
 pub use revocation::Revocations;
 pub use rustls::crypto::CryptoProvider;

@@ -7,7 +7,6 @@ use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
 use std::collections::BTreeSet;
-use std::fmt::Write as _;
 use std::path::Path;
 use std::sync::Arc;
 use x509_parser::prelude::{CertificateRevocationList, FromDer, ReasonCode, X509Certificate, X509Error};
@@ -70,11 +69,7 @@ fn is_forged(list: &CertificateRevocationList<'_>, authorities: &[CertificateDer
 
 /// A certificate is known by its issuer and its serial number (RFC 5280, section 4.1.2.2).
 fn id(issuer: &[u8], serial: &[u8]) -> String {
-    issuer.iter().chain(serial).fold(String::new(), |mut text, byte| {
-        // Writing to a string does not fail.
-        let _ = write!(text, "{byte:02x}");
-        text
-    })
+    postroad_model::message_id::hex(&[issuer, serial].concat())
 }
 
 impl Revocations {

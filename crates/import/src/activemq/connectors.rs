@@ -371,17 +371,8 @@ pub(super) fn host_and_port(text: &str, default: u16) -> Option<(&str, u16)> {
 /// Reads `20 mb`, `1gb` or a number of bytes.
 pub(super) fn bytes(text: &str) -> Option<u64> {
     let text = text.trim().to_lowercase();
-    let digits = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
-    let (number, unit) = text.split_at_checked(digits)?;
-    let factor = match unit.trim() {
-        "" | "b" => 1,
-        "k" | "kb" => 1 << 10,
-        "m" | "mb" => 1 << 20,
-        "g" | "gb" => 1 << 30,
-        "t" | "tb" => 1 << 40,
-        _ => return None,
-    };
-    number.parse::<u64>().ok()?.checked_mul(factor)
+    let units = [("", 1), ("k", 1 << 10), ("m", 1 << 20), ("g", 1 << 30), ("t", 1 << 40)];
+    postroad_model::fields::unit::read(text.strip_suffix('b').unwrap_or(&text), &units)?.try_into().ok()
 }
 
 #[cfg(test)]

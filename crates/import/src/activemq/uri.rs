@@ -25,9 +25,9 @@ impl Uri {
             None if is_list(scheme) => (rest, None),
             None => rest.split_once('?').map_or((rest, None), |(rest, options)| (rest, Some(options))),
         };
-        let option =
-            |text: &str| text.split_once('=').map(|(name, value)| (name.to_owned(), value.to_owned()));
-        let options = options.unwrap_or_default().split('&').filter_map(option).collect();
+        let options =
+            postroad_model::url::parameters(options.unwrap_or_default()).filter(|it| it.name != it.text);
+        let options = options.map(|it| (it.name.to_owned(), it.value.to_owned())).collect();
         Some(Self { scheme: scheme.to_lowercase(), rest: rest.trim_end_matches('/').to_owned(), options })
     }
 

@@ -350,7 +350,11 @@ fn a_doctype_and_deep_nesting_are_named() {
     );
     let (line, message) = fault(activemq("\n<!DOCTYPE broker [<!ENTITY a 'b'>]><broker/>", &options()));
     assert!(line == 2 && message.contains("DOCTYPE"), "{message}");
-    assert!(fault(activemq(&"<map a='/>'>".repeat(100_000), &options())).1.contains("nested more than 100"));
+    assert!(
+        fault(activemq(&("<map a='/>'>".repeat(100_000) + &"</map>".repeat(100_000)), &options()))
+            .1
+            .contains("nested more than 100")
+    );
     broker(&"<a/><b></b><!-- <c> -->".repeat(200));
 }
 

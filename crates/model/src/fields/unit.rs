@@ -1,4 +1,8 @@
-//! Durations and sizes as people write them: a whole number and a unit.
+//! Durations and sizes as people write them: a number and a unit. Files, REST, flags and the filters of lists read them here.
+//!
+//! The libraries for this read `5M` as months and `1MB` as a million bytes. Here both are errors, because people mean other things by them.
+
+use std::time::Duration;
 
 /// Units of durations in milliseconds, the longest first.
 const DURATIONS: &[(&str, u64)] =
@@ -8,15 +12,35 @@ const DURATIONS: &[(&str, u64)] =
 const SIZES: &[(&str, u64)] =
     &[("TiB", 1 << 40), ("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10), ("B", 1)];
 
-/// Reads `250ms`, `5s`, `10m`, `1h`, `7d` as milliseconds. Without a unit only 0 is a duration.
+/// Units of durations that are read, in microseconds.
+const MICROSECONDS: &[(&str, u64)] = &[
+    ("d", 86_400_000_000),
+    ("h", 3_600_000_000),
+    ("m", 60_000_000),
+    ("min", 60_000_000),
+    ("s", 1_000_000),
+    ("ms", 1_000),
+    ("us", 1),
+];
+
+/// Reads `250ms`, `1.5s`, `10m`, `1h`, `7d`. Without a unit only 0 is a duration.
+///
+/// # Errors
+/// What to write.
+pub fn duration(text: &str) -> Result<Duration, String> {
+    let micros = read(text, MICROSECONDS).filter(|micros| micros / 1_000 <= u64::MAX.into());
+    micros
+        .map(|micros| Duration::from_nanos_u128(micros * 1_000))
+        .ok_or_else(|| "use a number followed by ms, s, m, h or d, such as \"250ms\" or \"5s\"".to_owned())
+}
+
+/// As [`duration`], in milliseconds.
 ///
 /// # Errors
 /// What to write.
 pub fn duration_ms(text: &str) -> Result<u64, String> {
-    // "min" is read and never shown.
-    read(text, DURATIONS).or_else(|| read(text, &[("min", 60_000)])).ok_or_else(|| {
-        "use a whole number followed by ms, s, m, h or d, such as \"250ms\" or \"5s\"".to_owned()
-    })
+    let whole = Some(duration(text)?).filter(|time| time.subsec_micros().is_multiple_of(1_000));
+    whole.and_then(|time| time.as_millis().try_into().ok()).ok_or_else(|| "use whole milliseconds".to_owned())
 }
 
 /// Reads `512B`, `64KiB`, `1GiB` as bytes. Without a unit only 0 is a size.
@@ -25,7 +49,8 @@ pub fn duration_ms(text: &str) -> Result<u64, String> {
 /// What to write.
 pub fn size_bytes(text: &str) -> Result<u64, String> {
     read(text, SIZES)
-        .ok_or_else(|| "use a whole number followed by B, KiB, MiB, GiB or TiB, such as \"64KiB\"".to_owned())
+        .and_then(|bytes| bytes.try_into().ok())
+        .ok_or_else(|| "use a number followed by B, KiB, MiB, GiB or TiB, such as \"64KiB\"".to_owned())
 }
 
 /// Milliseconds in the largest unit that needs no fraction: `90s`, `7d`; 0 as `0`.
@@ -40,16 +65,22 @@ pub fn show_size(bytes: u64) -> String {
     show(bytes, SIZES)
 }
 
-/// Underscores may group the digits, blanks may separate the unit.
-fn read(text: &str, units: &[(&str, u64)]) -> Option<u64> {
+/// Reads a number with one of these units, rounded down to a whole number of the smallest. A fraction must not round to 0, which
+/// often means "no limit". Underscores may group the digits, and blanks may separate the unit.
+#[must_use]
+pub fn read(text: &str, units: &[(&str, u64)]) -> Option<u128> {
     let text = text.trim();
-    let split = text.find(|c: char| !c.is_ascii_digit() && c != '_').unwrap_or(text.len());
-    let (digits, unit) = text.split_at_checked(split)?;
-    let number: u64 = digits.replace('_', "").parse().ok()?;
-    match unit.trim_start() {
-        "" => (number == 0).then_some(0),
-        unit => number.checked_mul(units.iter().find(|(name, _)| *name == unit)?.1),
-    }
+    let (number, unit) =
+        text.split_at(text.find(|c| !matches!(c, '0'..='9' | '_' | '.')).unwrap_or(text.len()));
+    let number = number.replace('_', "");
+    let (whole, fraction) = number.split_once('.').unwrap_or((&number, ""));
+    let digits: u128 = [whole, fraction].concat().parse().ok()?;
+    let Some((_, factor)) = units.iter().find(|(name, _)| *name == unit.trim_start()) else {
+        return (unit.is_empty() && digits == 0).then_some(0);
+    };
+    let scaled =
+        digits.checked_mul((*factor).into())? / 10_u128.checked_pow(fraction.len().try_into().ok()?)?;
+    (scaled > 0 || digits == 0).then_some(scaled)
 }
 
 fn show(number: u64, units: &[(&str, u64)]) -> String {
@@ -71,14 +102,26 @@ mod tests {
         assert_eq!((duration_ms("5m"), duration_ms("5min")), (Ok(300_000), Ok(300_000)));
         assert_eq!(duration_ms("7d"), Ok(604_800_000));
         assert_eq!(duration_ms("1_000 s"), Ok(1_000_000));
+        assert_eq!((duration_ms("1.5s"), size_bytes("1.5 KiB")), (Ok(1_500), Ok(1_536)));
+        assert_eq!(duration("5us"), Ok(Duration::from_micros(5)));
         assert_eq!(size_bytes("64KiB"), Ok(65_536));
         assert_eq!((duration_ms("0"), size_bytes("0")), (Ok(0), Ok(0)));
-        for bad in
-            ["", "5", "s", "-5s", "1.5s", "5 weeks", "99999999999999999999s", "18446744073709551615d", "５s"]
-        {
+        for bad in [
+            "",
+            "5",
+            "s",
+            "-5s",
+            "1.2.3s",
+            "5us",
+            "5M",
+            "5 weeks",
+            "99999999999999999999s",
+            "18446744073709551615d",
+            "５s",
+        ] {
             assert!(duration_ms(bad).is_err(), "{bad}");
         }
-        for bad in ["", "5", "1KB", "1 kib", "-1B", "16777216TiB"] {
+        for bad in ["", "5", "1KB", "0.1B", "1 kib", "-1B", "16777216TiB"] {
             assert!(size_bytes(bad).is_err(), "{bad}");
         }
     }

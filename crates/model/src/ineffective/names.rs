@@ -3,6 +3,7 @@
 use super::{Advice, CONVERT};
 use crate::address::{Kind, OPTIONS};
 use crate::dialect::kind_and_name;
+use crate::url::parameters;
 
 const MANAGEMENT: &str = "this management address is not supported: use the REST API";
 const DESCRIPTOR: &str = "messages have no MQMD: use the JMS header fields and properties";
@@ -54,7 +55,7 @@ pub fn of_target(text: &str, kind: Option<Kind>) -> Option<Advice> {
 }
 
 fn options(text: &str) -> Option<impl Iterator<Item = (&str, &str)>> {
-    Some(text.split_once('?')?.1.split('&').filter_map(|pair| pair.split_once('=')))
+    Some(parameters(text.split_once('?')?.1).filter(|it| it.name != it.text).map(|it| (it.name, it.value)))
 }
 
 /// Identifiers to which ActiveMQ gives a value for each delivery. A consumer that selects by one would wait in vain.

@@ -181,7 +181,10 @@ fn beside(file: &Path, given: &std::collections::BTreeMap<String, String>) -> io
         let read = path.map(|path| postroad_text::file(&path)).transpose();
         read.map_err(|error| io::Error::other(format!("{name} can't be read: {error}")))
     };
-    let text = |name| bytes(name)?.map(postroad_text::text_or_latin1).transpose();
+    let text = |name| {
+        let read = bytes(name)?.map(postroad_text::text).transpose();
+        read.map_err(|error| io::Error::other(format!("{name} can't be read: {error}")))
+    };
     let mut beside =
         Beside { jetty: text("jetty.xml")?, login_config: text("login.config")?, ..Beside::default() };
     // The import itself reports a configuration that it can't read.

@@ -2,6 +2,7 @@
 
 use super::api::{Api, read};
 use super::failure::Outcome;
+use chrono::DateTime;
 use comfy_table::Table;
 use comfy_table::presets::NOTHING;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressFinish, ProgressStyle};
@@ -11,7 +12,6 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 use std::io::{IsTerminal, Write};
-use time::UtcDateTime;
 
 /// Writes a line.
 pub(crate) fn line(text: &str) -> Outcome {
@@ -236,14 +236,16 @@ pub(crate) fn cut(text: &str, width: usize) -> String {
     text.chars().take(width.saturating_sub(1)).chain(['…']).collect()
 }
 
+/// The form of a time in UTC.
+pub(crate) const TIME: &str = "%Y-%m-%dT%H:%M:%SZ";
+
 /// Milliseconds since 1970 as UTC; `-` for 0.
 pub(crate) fn time(ms: u64) -> String {
     if ms == 0 {
         return "-".to_owned();
     }
-    let time = UtcDateTime::from_unix_timestamp((ms / 1_000).cast_signed()).unwrap_or(UtcDateTime::MAX);
-    let (hour, minute, second) = time.as_hms();
-    format!("{}T{hour:02}:{minute:02}:{second:02}Z", time.date())
+    let time = DateTime::from_timestamp_secs((ms / 1_000).cast_signed());
+    time.unwrap_or(DateTime::<chrono::Utc>::MAX_UTC).format(TIME).to_string()
 }
 
 /// Bytes as people read them.

@@ -4,24 +4,11 @@ use super::api::{Api, read};
 use super::failure::{Failure, Outcome};
 use super::print::{self, Column};
 use clap::Args;
+use postroad_model::fields::unit;
 use postroad_selector::{Properties, Selector, Value as Property};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use std::cmp::Ordering;
-
-/// The units that cells print, in bytes or seconds.
-const UNITS: [(&str, f64); 10] = [
-    ("", 1.0),
-    ("B", 1.0),
-    ("KiB", 1_024.0),
-    ("MiB", 1_048_576.0),
-    ("GiB", 1_073_741_824.0),
-    ("TiB", 1_099_511_627_776.0),
-    ("s", 1.0),
-    ("min", 60.0),
-    ("h", 3_600.0),
-    ("d", 86_400.0),
-];
 
 /// The rows to print, and their order.
 #[derive(Clone, Debug, Default, Args)]
@@ -134,9 +121,11 @@ fn typed(texts: Vec<String>) -> Vec<Cell> {
 }
 
 fn number(text: &str) -> Option<f64> {
-    let digits = text.trim_end_matches(|c: char| c.is_ascii_alphabetic() || c == ' ');
-    let (_, factor) = UNITS.iter().find(|(unit, _)| *unit == text[digits.len()..].trim_start())?;
-    Some(digits.parse::<f64>().ok()? * factor)
+    // A size with its unit is printed with four digits at most, so the conversion loses nothing.
+    #[allow(clippy::cast_precision_loss)]
+    let size = unit::size_bytes(text).ok().map(|bytes| bytes as f64);
+    let plain = text.parse().ok().filter(|number: &f64| number.is_finite());
+    plain.or(size).or_else(|| Some(unit::duration(text).ok()?.as_secs_f64()))
 }
 
 /// One row of the named columns.

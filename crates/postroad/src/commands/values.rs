@@ -15,20 +15,9 @@ pub(crate) fn id_range(text: &str) -> Result<(Option<u64>, Option<u64>), String>
 
 /// Reads a time in UTC, such as `2026-01-31T12:00:00Z`, as milliseconds since 1970.
 pub(crate) fn utc(text: &str) -> Result<u64, String> {
-    let advice = "expected a UTC time, such as 2026-01-31T12:00:00Z";
-    let plain = text.strip_suffix('Z').ok_or(advice)?;
-    let (date, time) = plain.split_once('T').ok_or(advice)?;
-    let parts = |text: &str, by: char| -> Option<(u16, u8, u8)> {
-        let [first, second, third] = text.split(by).collect::<Vec<_>>()[..] else { return None };
-        Some((first.parse().ok()?, second.parse().ok()?, third.parse().ok()?))
-    };
-    let ms = || {
-        let ((year, month, day), (hour, minute, second)) = (parts(date, '-')?, parts(time, ':')?);
-        let date = time::Date::from_calendar_date(year.into(), month.try_into().ok()?, day).ok()?;
-        let time = date.with_hms(hour.try_into().ok()?, minute, second).ok()?;
-        u64::try_from(time.as_utc().unix_timestamp() * 1_000).ok()
-    };
-    ms().ok_or_else(|| advice.to_owned())
+    let time = chrono::NaiveDateTime::parse_from_str(text, super::print::TIME).ok();
+    time.and_then(|time| u64::try_from(time.and_utc().timestamp_millis()).ok())
+        .ok_or_else(|| "expected a UTC time, such as 2026-01-31T12:00:00Z".to_owned())
 }
 
 /// Whether a name matches a search. On the command line `*` always stands for any text, so `ORDERS.*` also finds `ORDERS.a.b`.

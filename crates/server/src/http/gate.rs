@@ -20,6 +20,7 @@ use postroad_api::RightOn;
 use postroad_model::definition::Right;
 use postroad_model::percent::percent_decoded;
 use postroad_model::refusal::Code;
+use postroad_model::url::parameters;
 use serde_json::Value;
 use std::sync::Arc;
 
@@ -44,7 +45,7 @@ pub(super) async fn permit(
     let path = request.uri().path().trim_start_matches("/api/v1/").to_owned();
     let redaction = gate.authorize(&path, &mut request).await?;
     let is_dry = gate.right == Right::Manage
-        && request.uri().query().is_some_and(|query| query.split('&').any(|part| part == "dry_run=true"));
+        && request.uri().query().is_some_and(|query| parameters(query).any(|it| it.text == "dry_run=true"));
     if is_dry && !gate.has_dry_run {
         return Err(ApiError::bad_value("query", "dry_run", "this request does not support a dry run"));
     }

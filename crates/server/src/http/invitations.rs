@@ -32,7 +32,6 @@ use postroad_tls::Vouching;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
-use std::fmt::Write as _;
 use std::net::{IpAddr, SocketAddr};
 
 /// How long the other operator has to paste the line.
@@ -121,21 +120,15 @@ impl Invitation {
         // Mail programs break long lines.
         let line: String = line.chars().filter(|c| !c.is_whitespace()).collect();
         let bytes = URL_SAFE_NO_PAD.decode(line.strip_prefix(PREFIX)?).ok()?;
-        serde_json::from_slice(&bytes).ok()
+        serde_json::from_slice(&bytes)
+            .ok()
+            .filter(|it: &Self| it.ca.iter().all(|der| STANDARD.decode(der).is_ok()))
     }
 
     /// The authorities as a PEM file.
     fn pem(&self) -> String {
-        let mut pem = String::new();
-        for der in &self.ca {
-            pem.push_str("-----BEGIN CERTIFICATE-----\n");
-            for line in der.as_bytes().chunks(64) {
-                // Writing to a string does not fail.
-                let _ = writeln!(pem, "{}", String::from_utf8_lossy(line));
-            }
-            pem.push_str("-----END CERTIFICATE-----\n");
-        }
-        pem
+        let authorities = self.ca.iter().filter_map(|der| STANDARD.decode(der).ok());
+        authorities.map(|der| postroad_tls::pem_block("CERTIFICATE", &der)).collect()
     }
 }
 

@@ -1,8 +1,9 @@
 //! How names and values are written in a line.
 
-use std::fmt::{self, Debug, Write};
+use std::fmt::{self, Debug};
 use tracing::field::{Field, Visit};
-use tracing_subscriber::field::{MakeVisitor, VisitFmt, VisitOutput};
+use tracing_subscriber::field::RecordFields;
+use tracing_subscriber::fmt::FormatFields;
 use tracing_subscriber::fmt::format::Writer;
 
 /// Characters of a value that are written at most: clients choose names, and names get into many lines.
@@ -13,17 +14,17 @@ pub(super) const LONGEST: usize = 1_000;
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Escaped;
 
-impl<'a> MakeVisitor<Writer<'a>> for Escaped {
-    type Visitor = Fields<'a>;
-
-    fn make_visitor(&self, writer: Writer<'a>) -> Fields<'a> {
-        Fields { writer, result: Ok(()), is_first: true }
+impl<'a> FormatFields<'a> for Escaped {
+    fn format_fields<R: RecordFields>(&self, writer: Writer<'a>, fields: R) -> fmt::Result {
+        let mut visitor = Fields { writer, result: Ok(()), is_first: true };
+        fields.record(&mut visitor);
+        visitor.result
     }
 }
 
 /// The fields of one line.
 #[derive(Debug)]
-pub(super) struct Fields<'a> {
+struct Fields<'a> {
     writer: Writer<'a>,
     result: fmt::Result,
     is_first: bool,
@@ -57,18 +58,6 @@ impl Visit for Fields<'_> {
 
     fn record_debug(&mut self, field: &Field, value: &dyn Debug) {
         self.record_str(field, &format!("{value:?}"));
-    }
-}
-
-impl VisitOutput<fmt::Result> for Fields<'_> {
-    fn finish(self) -> fmt::Result {
-        self.result
-    }
-}
-
-impl VisitFmt for Fields<'_> {
-    fn writer(&mut self) -> &mut dyn Write {
-        &mut self.writer
     }
 }
 

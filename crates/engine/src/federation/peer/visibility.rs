@@ -132,8 +132,8 @@ impl State {
         let whole = request["path"].as_str().unwrap_or_default().split('#').next().unwrap_or_default();
         let (path, query) = whole.split_once('?').unwrap_or((whole, ""));
         let parts: Vec<&str> = path.split('/').skip(1).collect();
-        let mut asked =
-            query.split('&').filter_map(|part| part.split_once('=')).filter(|(_, value)| !value.is_empty());
+        let asked: Vec<_> = postroad_model::url::parameters(query).map(|it| (it.name, it.value)).collect();
+        let mut asked = asked.into_iter().filter(|(_, value)| !value.is_empty());
         let searches = asked.clone().any(|(key, _)| !matches!(key, "after" | "limit" | "sort" | "store"));
         let refused = |why: &str| {
             let text =

@@ -25,7 +25,7 @@ pub(crate) struct MqscArgs {
 impl MqscArgs {
     pub(super) fn run(self) -> Result<(), Failure> {
         let invalid = |why: String| usage(format!("{}: {why}", self.file.display()), "no command was run");
-        let text = postroad_text::input(&self.file).and_then(postroad_text::text_or_latin1);
+        let text = postroad_text::input(&self.file).and_then(postroad_text::text);
         let text = text.map_err(|error| invalid(error.to_string()))?;
         let commands = script(&text).map_err(|fault| invalid(fault.to_string()))?;
         super::block_on(self.run_all(commands))

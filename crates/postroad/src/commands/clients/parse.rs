@@ -1,26 +1,8 @@
 //! Values on the command line: durations and typed properties.
 
-use std::time::Duration;
-
 use crate::commands::print;
 use postroad_client::codec::Value;
-
-/// A duration such as `250ms`, `5s`, `2m` or `1h`.
-pub(crate) fn duration(text: &str) -> Result<Duration, String> {
-    let split = text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len());
-    let (number, unit) = text.split_at(split);
-    let seconds = match unit {
-        "us" => 1e-6,
-        "ms" => 1e-3,
-        "s" => 1.0,
-        "m" => 60.0,
-        "h" => 3600.0,
-        "d" => 86_400.0,
-        _ => return Err("use a number with a unit, such as 250ms, 5s, 2m or 1h".to_owned()),
-    };
-    let number: f64 = number.parse().map_err(|_| format!("{number:?} is not a number"))?;
-    Duration::try_from_secs_f64(number * seconds).map_err(|_| "the time is out of range".to_owned())
-}
+pub(crate) use postroad_model::fields::unit::duration;
 
 /// An application property of the command line.
 #[derive(Clone, Debug)]
@@ -96,16 +78,6 @@ fn typed(text: &str) -> Value {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn durations_have_units() {
-        assert_eq!(duration("250ms"), Ok(Duration::from_millis(250)));
-        assert_eq!(duration("1.5s"), Ok(Duration::from_millis(1500)));
-        assert_eq!(duration("2h"), Ok(Duration::from_secs(7200)));
-        for wrong in ["", "5", "s", "1.2.3s", "-1s", "5x"] {
-            assert!(duration(wrong).is_err(), "{wrong}");
-        }
-    }
 
     #[test]
     fn properties_have_types() {
