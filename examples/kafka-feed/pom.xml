@@ -11,17 +11,17 @@
     <dependency>
       <groupId>org.apache.camel</groupId>
       <artifactId>camel-jms</artifactId>
-      <version>4.23.0</version>
+      <version>4.22.3</version>
     </dependency>
     <dependency>
       <groupId>org.apache.camel</groupId>
       <artifactId>camel-kafka</artifactId>
-      <version>4.23.0</version>
+      <version>4.22.3</version>
     </dependency>
     <dependency>
       <groupId>org.apache.camel</groupId>
       <artifactId>camel-core-languages</artifactId>
-      <version>4.23.0</version>
+      <version>4.22.3</version>
     </dependency>
     <dependency>
       <groupId>org.apache.qpid</groupId>
