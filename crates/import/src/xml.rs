@@ -67,7 +67,7 @@ pub(crate) fn parse(wrapped: &str) -> Result<Document<'_>, Fault> {
             Error::UnexpectedEndOfStream | Error::UnclosedRootNode => {
                 "the file ends inside an element".to_owned()
             }
-            Error::NodesLimitReached => format!("more than {MAX_NODES} elements"),
+            Error::NodesLimitReached => format!("there are more than {MAX_NODES} elements, or they are nested more than {MAX_DEPTH} levels deep"),
             other => format!("invalid XML: {}", shown(&without_place(other))),
         };
         Fault::new(line(error.pos()), message)

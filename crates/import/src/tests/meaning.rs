@@ -355,6 +355,11 @@ fn a_doctype_and_deep_nesting_are_named() {
             .1
             .contains("nested more than 100")
     );
+    let nested = |depth| {
+        activemq(&format!("<broker>\n{}{}</broker>", "<a>".repeat(depth), "</a>".repeat(depth)), &options())
+    };
+    assert!(nested(99).is_ok());
+    assert_eq!(fault(nested(100)).0, 2);
     broker(&"<a/><b></b><!-- <c> -->".repeat(200));
 }
 
