@@ -350,7 +350,16 @@ fn a_doctype_and_deep_nesting_are_named() {
     );
     let (line, message) = fault(activemq("\n<!DOCTYPE broker [<!ENTITY a 'b'>]><broker/>", &options()));
     assert!(line == 2 && message.contains("DOCTYPE"), "{message}");
-    assert!(fault(activemq(&"<map a='/>'>".repeat(100_000), &options())).1.contains("nested more than 100"));
+    assert!(
+        fault(activemq(&("<map a='/>'>".repeat(100_000) + &"</map>".repeat(100_000)), &options()))
+            .1
+            .contains("nested more than 100")
+    );
+    let nested = |depth| {
+        activemq(&format!("<broker>\n{}{}</broker>", "<a>".repeat(depth), "</a>".repeat(depth)), &options())
+    };
+    assert!(nested(99).is_ok());
+    assert_eq!(fault(nested(100)).0, 2);
     broker(&"<a/><b></b><!-- <c> -->".repeat(200));
 }
 
