@@ -177,7 +177,7 @@ table! {
         explain(address: String, intent: Intent) => Explain { address, intent };
     }
     (Value, Vec<Value>) = Response::Traced { mut stations } => (stations.first_mut()?.take(), stations.split_off(1)), {
-        trace(address: String, verbose: bool) => Trace { address, verbose };
+        trace(address: String, verbose: bool, leg: crate::Leg) => Trace { address, verbose, leg };
     }
     RightView = Response::Right(view) => *view, {
         explain_right(user: String, right: Right, on: RightOn) => ExplainRight { user, right, on };
@@ -187,7 +187,7 @@ table! {
             Topic(TopicRequest::Status { topic, after, limit });
     }
     (Vec<MatchView>, usize) = Response::Matches { items, total } => (items, total), {
-        match_topic(topic: String, limit: usize) => Topic(TopicRequest::Match { topic, limit });
+        match_topic(topic: String, limit: usize, leg: crate::Leg) => Topic(TopicRequest::Match { topic, limit, leg });
     }
     Topology = Response::Network { brokers, links } => Topology { brokers, links, here: None }, {
         topology() => Network(NetworkRequest::Topology);

@@ -144,4 +144,6 @@ pub struct EndCount {
     pub selector: Option<Box<str>>,
     /// The first 20 topic filters of a subscriber, or the topic of a publisher, if there is no channel. Long ones are truncated.
     pub topics: Box<[String]>,
+    /// Number of further topic filters, which `topics` omits.
+    pub topics_omitted: usize,
 }

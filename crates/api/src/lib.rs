@@ -8,6 +8,7 @@ mod audit;
 mod bridges;
 mod count;
 mod drain;
+mod explain;
 mod interest;
 mod monitor;
 mod network;
@@ -31,6 +32,7 @@ pub use audit::{Access, AccessKind};
 pub use bridges::{BridgeCounters, BridgeFlowView, BridgeView};
 pub use count::{ClientCount, CountRequest, Counts, EndCount, MAX_ENDS, MAX_FILTERS, StoreCount};
 pub use drain::{Backlog, Drained};
+pub use explain::{Arrival, Destination, Leg, Onward, Receiver};
 pub use interest::{
     ChannelMode, ConditionView, ExplainedInterest, InterestRequest, InterestView, InterestedView,
 };

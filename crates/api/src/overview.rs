@@ -97,6 +97,8 @@ pub struct Overview {
     pub channels: usize,
     /// Number of joins.
     pub joins: usize,
+    /// Number of less urgent alarms that `alarms` omits.
+    pub alarms_omitted: usize,
     /// Disk and memory usage of the broker process.
     pub machine: Option<MachineView>,
     /// Size of the messages currently in memory, in bytes.
@@ -175,6 +177,8 @@ pub struct LinkOverview {
     pub oldest_ms: u64,
     /// Milliseconds until the next connection attempt, if one is scheduled.
     pub next_call_in_ms: Option<u64>,
+    /// Round-trip time of the running link in milliseconds, once it is measured.
+    pub round_trip_ms: Option<u64>,
     /// Routing cost; the default is 1.
     pub cost: u16,
     /// Recent samples of the link's message rate (`rate`), oldest first.
@@ -208,6 +212,8 @@ pub struct BrokerOverview {
     /// True for an ActiveMQ broker, for which no statistics are available. Its links provide at-least-once delivery.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub activemq: bool,
+    /// The unresponsive broker through which this one is linked, if no responding broker is its peer. Its own state is unknown.
+    pub behind: Option<String>,
     /// Why the broker is not responding.
     pub reason: String,
     /// Time of the broker's last response, in milliseconds since 1970 by the clock of the broker that reports it; 0 if never.
@@ -227,7 +233,7 @@ pub struct NetworkLink {
     pub a: String,
     /// Name of the broker at the other end of the link: the second in alphabetical order.
     pub b: String,
-    /// State of the link: `running`, `cut` (down) or `stopped`.
+    /// State of the link: `running`, `cut` (down), `stopped`, or `unknown` if neither of its brokers responds.
     pub state: Cow<'static, str>,
     /// Time of the last state change, in milliseconds since 1970.
     pub since: WallMs,
@@ -243,6 +249,8 @@ pub struct NetworkLink {
     pub oldest_ms: u64,
     /// Milliseconds until the next connection attempt, if one is scheduled.
     pub next_call_in_ms: Option<u64>,
+    /// Round-trip time of the running link in milliseconds, once it is measured.
+    pub round_trip_ms: Option<u64>,
     /// If this link is on the shortest alternative route around a failed link: the two brokers of that failed link.
     pub detour: Option<(String, String)>,
     /// Samples of the link's message rate in both directions, for the last two minutes.

@@ -469,6 +469,8 @@ pub enum Request {
         address: String,
         /// With the rules that were passed over.
         verbose: bool,
+        /// The past of the message.
+        leg: crate::Leg,
     },
     /// Asks about topics.
     Topic(TopicRequest),

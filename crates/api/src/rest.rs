@@ -185,6 +185,9 @@ pub struct Station {
     pub text: String,
     /// Why an address leads nowhere.
     pub error: Option<Value>,
+    /// The result of an address's trace in words, and the places at which its messages end up.
+    pub summary: String,
+    pub destinations: Vec<Value>,
     /// Where a message is, and where it was.
     pub found: Vec<Value>,
     pub history: Vec<Value>,
@@ -257,6 +260,8 @@ pub struct ClientRow {
     pub since: u64,
     /// Summary of the destinations that the client sends to and receives from.
     pub does: String,
+    /// Number of the client's producers and consumers. `links` lists the first 16.
+    pub links_total: usize,
     /// Messages sent and received per second.
     pub rate: f64,
     /// Number of messages delivered to the client but not yet acknowledged.

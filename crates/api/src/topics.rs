@@ -24,6 +24,8 @@ pub enum TopicRequest {
         topic: String,
         /// At most so many.
         limit: usize,
+        /// The past of the publication.
+        leg: crate::Leg,
     },
     /// The retained publication of a topic.
     Retained {
@@ -100,4 +102,7 @@ pub struct MatchView {
     pub gets: bool,
     /// Why the subscription does or does not receive publications.
     pub why: String,
+    /// The destination to which it passes them on, if any.
+    #[serde(skip)]
+    pub onward: Option<crate::Onward>,
 }

@@ -48,7 +48,6 @@ use postroad_model::definition::{Definition, LinkLimits};
 use postroad_model::id::{BrokerId, EventId, FlowKey, JoinKey, StoreKey, WallMs};
 use postroad_model::refusal::Refusal;
 use postroad_record::{Record, Removal, SessionKey, StoredEvent};
-use postroad_resolver::Intent;
 use postroad_store::checkpoint::Sink;
 use publication::{Publications, channel_mode, forward, remote_subscribers, subscription};
 use std::sync::Arc;
@@ -140,6 +139,9 @@ pub(crate) use publication::subscription::retained::{
 // A virtual topic's queue has consumers at other brokers.
 pub(crate) use publication::virtual_queues::{is_queue_cut_off, queues_with_demand, review_virtual_queue};
 
+// An operator asks who gets a publication.
+pub(crate) use routing::receivers::{enters_channel, to_subscribers};
+
 // An operator changes a link or a bridge.
 pub(crate) use peer::operations::{
     check_nothing_in_doubt, check_strands_nothing, delete_link, enable_link, on_link_defined, order_link,
@@ -207,9 +209,8 @@ pub(crate) fn on_request(
         Request::Explain { address, intent } => {
             Some(Response::Explained(Box::new(route_views::explained(broker, &address, intent)?)))
         }
-        Request::Trace { address, verbose } => {
-            let explanation = route_views::explained(broker, &address, Intent::Put)?;
-            trace::trace_address(&mut broker.storage, reply, &explanation, verbose);
+        Request::Trace { address, verbose, leg } => {
+            trace::trace_address(broker, reply, &address, &leg, verbose)?;
             None
         }
         Request::Interest(request) => Some(interest_views::answer_interest(broker.state(), request)?),

@@ -204,6 +204,7 @@ fn taking_end(broker: &Broker, key: ConsumerKey, consumer: &Consumer) -> EndCoun
             .selector_of(key)
             .map(|text| text[..text.floor_char_boundary(SELECTOR_BYTES)].into()),
         topics: object.map(|object| object.shown_filters(state)).unwrap_or_default().into(),
+        topics_omitted: object.map_or(0, |object| object.omitted_filters(state)),
     }
 }
 

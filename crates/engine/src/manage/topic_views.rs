@@ -1,12 +1,17 @@
 //! Operators' views of topics: their settings and subscribers, and the deletion of retained publications.
 
-use crate::admin::{Inherited, MatchView, Page, Response, Selection, TopicRequest, TopicView};
+use crate::admin::{
+    Arrival, Inherited, Leg, MatchView, Onward, Page, Response, Selection, TopicRequest, TopicView,
+};
 use crate::broker::Broker;
 use crate::channel::reader::{ReaderKey, Who};
+use crate::federation;
+use crate::join::{Join, Stop};
 use crate::manage::browse::browse_events;
 use crate::state::State;
 use crate::state::runtime::Runtime;
 use crate::topic::{figures, retained, settings};
+use postroad_model::address::{Address, Kind};
 use postroad_model::definition::{Reach, Switch, TopicSettings};
 use postroad_model::id::ObjectKey;
 use postroad_model::login::user_name;
@@ -32,9 +37,9 @@ pub(crate) fn answer_about_topics(
             check_topic_filter(&topic, most, levels)?;
             Ok(show_topics(&broker.storage.state, &topic, after.as_deref(), limit))
         }
-        TopicRequest::Match { topic, limit } => {
+        TopicRequest::Match { topic, limit, leg } => {
             check_topic(&topic, most, levels)?;
-            Ok(show_matches(&broker.storage.state, &topic, limit))
+            Ok(show_matches(&broker.storage.state, &topic, limit, &leg))
         }
         TopicRequest::Retained { topic } => {
             check_topic(&topic, most, levels)?;
@@ -136,37 +141,93 @@ fn readers_of(state: &State, topic: &str) -> Vec<ReaderKey> {
     readers
 }
 
-fn show_matches(state: &State, topic: &str, limit: usize) -> Response {
+fn show_matches(state: &State, topic: &str, limit: usize, leg: &Leg) -> Response {
     let mut readers = readers_of(state, topic);
     let archives = state.channels.get(topic).into_iter().flat_map(|key| &state.stores[*key].archives_out);
     readers.extend(archives.filter_map(|join| Some(state.joins.get(join)?.reader)));
+    if leg.arrival == Arrival::Published && !federation::enters_channel(state, topic) {
+        readers.clear();
+        state.fanout.filters.matches(topic, &mut readers);
+        state.add_group_members(&mut readers);
+    }
     // The neighbour on the way stands for the brokers behind it.
     readers.retain(
         |key| !matches!(state.readers[*key].who, Who::Join(join) if state.joins[&join].keeps_for.is_some()),
     );
+    // Joins come first, so that a truncated list still has the whole route.
+    readers.sort_by_key(|key| !matches!(state.readers[*key].who, Who::Join(_)));
     let total = readers.len();
-    let items = readers.into_iter().take(limit).filter_map(|reader| match_view(state, topic, reader));
+    let items = readers.into_iter().take(limit).filter_map(|reader| match_view(state, topic, reader, leg));
     Response::Matches { items: items.collect(), total }
 }
 
-fn match_view(state: &State, topic: &str, key: ReaderKey) -> Option<MatchView> {
-    let reader = state.readers.get(key)?;
-    let (subscription, filter, to) = match reader.who {
-        Who::Object(object) => return match_of_object(state, topic, object),
-        Who::Volatile => ("an unnamed subscription".to_owned(), topic.to_owned(), None),
-        Who::Join(join) => {
-            let join = state.joins.get(&join)?;
-            let filter = state.federation.remote_filter(join, topic).unwrap_or(topic).to_owned();
-            match &join.interested {
-                Some(neighbour) => (format!("broker {neighbour}"), filter, None),
-                None => (format!("join {}", join.name), filter, Some(join.settings.destination.clone())),
-            }
+fn match_view(state: &State, topic: &str, key: ReaderKey, leg: &Leg) -> Option<MatchView> {
+    let join = match state.readers.get(key)?.who {
+        Who::Object(object) => return match_of_object(state, topic, object, leg),
+        Who::Join(join) => state.joins.get(&join)?,
+        Who::Volatile => {
+            let (subscription, filter) = ("an unnamed subscription".to_owned(), topic.to_owned());
+            return Some(MatchView {
+                subscription,
+                why: why(topic, topic),
+                filter,
+                gets: true,
+                ..MatchView::default()
+            });
         }
     };
-    Some(MatchView { subscription, why: why(&filter, topic), filter, to, gets: true })
+    let filter = state.federation.remote_filter(join, topic).unwrap_or(topic).to_owned();
+    let (subscription, to, onward, reason) = match &join.interested {
+        Some(neighbour) => {
+            let onward = federation::to_subscribers(state, join, (neighbour, topic), leg);
+            (format!("broker {neighbour}"), None, onward, "it has subscribers, or leads to some".to_owned())
+        }
+        None => {
+            let reason = join.settings.filter.as_ref().map_or_else(
+                || "the join has no filter".to_owned(),
+                |filter| format!("for events that match the filter \"{filter}\""),
+            );
+            (
+                format!("join {}", join.name),
+                Some(join.settings.destination.clone()),
+                over_join(state, join, leg),
+                reason,
+            )
+        }
+    };
+    let why = onward.as_ref().map_or_else(|no| (*no).to_owned(), |_| reason);
+    Some(MatchView { subscription, filter, to, gets: onward.is_ok(), why, onward: onward.ok() })
 }
 
-fn match_of_object(state: &State, topic: &str, key: ObjectKey) -> Option<MatchView> {
+/// The next leg of an event that a join forwards, or the reason why it does not.
+fn over_join(state: &State, join: &Join, leg: &Leg) -> Result<Onward, &'static str> {
+    let settings = &join.settings;
+    let hops_left = match leg.hops_left {
+        Some(0) => return Err("the event has reached its hop limit"),
+        left => left.map_or(settings.max_hops, |left| (left - 1).min(settings.max_hops)),
+    };
+    if !settings.enabled {
+        return Err("the join is paused, and its events wait");
+    }
+    if join.stop == Some(Stop::Standby) {
+        return Err("the join is a standby");
+    }
+    let address = match state.find_destination(settings).and_then(|key| state.store(key)) {
+        Some(store) => {
+            let kind = Some(if store.is_queue() { Kind::Queue } else { Kind::Channel });
+            Address { name: store.name.to_string(), kind, ..Address::default() }.to_string()
+        }
+        None if state.destination_away(settings).is_some() => settings.destination.clone(),
+        None => return Err("its destination does not exist, and its events wait"),
+    };
+    Ok(Onward {
+        broker: state.settings.name.clone(),
+        address,
+        leg: Leg { hops_left: Some(hops_left), ..leg.copy() },
+    })
+}
+
+fn match_of_object(state: &State, topic: &str, key: ObjectKey, leg: &Leg) -> Option<MatchView> {
     let object = state.objects.get(&key)?;
     let topics = object.settings.topics.as_deref();
     let filter = match topics.map(|topics| topics.filter.as_str()) {
@@ -186,7 +247,10 @@ fn match_of_object(state: &State, topic: &str, key: ObjectKey) -> Option<MatchVi
         why.push_str(&format!(", for publications that match the selector \"{selector}\""));
     }
     let to = topics.map(|topics| topics.to.clone()).filter(|to| !to.is_empty());
-    Some(MatchView { subscription: object.id(), filter, to, gets: !is_withheld, why })
+    let broker = state.settings.name.clone();
+    let onward =
+        to.clone().filter(|_| !is_withheld).map(|address| Onward { broker, address, leg: leg.copy() });
+    Some(MatchView { subscription: object.id(), filter, to, gets: !is_withheld, why, onward })
 }
 
 /// Why a filter matches a topic.

@@ -28,6 +28,13 @@ impl Object {
             Some(filter) => vec![shorten(filter)],
         }
     }
+
+    /// The number of filters that [`Self::shown_filters`] leaves out.
+    pub(crate) fn omitted_filters(&self, state: &State) -> usize {
+        let is_session = self.settings.topics.as_ref().is_some_and(|topics| topics.filter.is_empty());
+        let filters = hooks::session_filters(state, &self.owner).filter(|_| is_session);
+        filters.map_or(0, |filters| filters.len().saturating_sub(MAX_FILTERS))
+    }
 }
 
 impl Broker {

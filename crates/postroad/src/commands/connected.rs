@@ -138,7 +138,11 @@ fn summary(answer: &Value) -> Outcome {
     rows.iter().try_for_each(|(name, value)| print::line(&format!("{name:12}{value}")))?;
     print::line("")?;
     let ends = answer["links"].as_array().map_or(&[][..], Vec::as_slice);
-    print::table(ENDS, ends, "no producers or consumers")
+    print::table(ENDS, ends, "no producers or consumers")?;
+    if client.links_total > ends.len() {
+        print::line(&format!("{} of {} producers and consumers", ends.len(), client.links_total))?;
+    }
+    Ok(())
 }
 
 fn role(end: &Value) -> String {
@@ -152,7 +156,9 @@ fn role(end: &Value) -> String {
 
 fn destination(end: &Value) -> String {
     if end["topics"].as_array().is_some_and(|topics| !topics.is_empty()) {
-        return format!("topic {}", cell(&end["topics"]));
+        let more = end["topics_omitted"].as_u64().filter(|more| *more > 0);
+        let more = more.map(|more| format!(" and {more} more")).unwrap_or_default();
+        return format!("topic {}{more}", cell(&end["topics"]));
     }
     if end["store"].is_null() {
         return "any address".to_owned();

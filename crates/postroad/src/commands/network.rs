@@ -38,7 +38,7 @@ pub(crate) struct ExplainCommand {
     /// Use this configuration file instead of a running broker
     #[arg(long, value_name = "FILE")]
     with: Option<PathBuf>,
-    /// Also ask each broker on the route. For a message: ask all brokers
+    /// Follow the messages to their receivers, over joins and links. For a message: ask all brokers
     #[arg(long, conflicts_with_all = ["with", "intent"])]
     trace: bool,
     /// For a message: search only this queue or channel
@@ -137,7 +137,8 @@ impl ExplainCommand {
             }
         };
         let stations = stations(&explanation, json)?;
-        if stations.last().is_some_and(|last| last.error.is_some()) { Err(Failure::silent()) } else { Ok(()) }
+        let arrives = stations.iter().any(|station| !station.destinations.is_empty());
+        if !arrives && stations.iter().any(|it| it.error.is_some()) { Err(Failure::silent()) } else { Ok(()) }
     }
 
     /// Says where a message is. Exit code 1 if no broker has it.
@@ -160,7 +161,8 @@ fn stations(answer: &Value, json: bool) -> Outcome<Vec<Station>> {
     if json {
         print::json(answer)?;
     } else {
-        let mut lines = stations.iter().flat_map(|station| station.text.lines());
+        let mut lines =
+            stations.iter().flat_map(|station| station.text.lines()).chain(stations[0].summary.lines());
         lines.try_for_each(|line| print::line(&print::harmless(line)))?;
     }
     Ok(stations)

@@ -34,13 +34,15 @@ fn row(table: &Table, alarms: &Alarms<'_>, line: &ClientLine, visible: &Visible)
         _ => &[],
     };
     let ends = ends(line, visible);
+    let links_total = ends.len() + line.count.ends_total.saturating_sub(line.count.ends.len());
     ClientRow {
+        links_total,
         name: line.name().to_owned(),
         user: line.count.user.clone(),
         address: line.count.address.clone(),
         protocol: line.count.protocol.to_owned(),
         since: line.since,
-        does: what_it_does(&ends, if visible.is_all() { line.count.ends_total } else { ends.len() }),
+        does: what_it_does(&ends, links_total),
         rate: line.messages.rate(),
         holds: line.count.held,
         held_ms: line.holding().map(|(since, _)| table.at().saturating_sub(since)).max().unwrap_or(0),

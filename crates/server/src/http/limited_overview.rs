@@ -24,14 +24,16 @@ pub(super) fn limit(app: &App, whole: Overview) -> Overview {
         .subscriptions
         .values()
         .filter(|it| it.to.is_empty() && has_no_channel(&it.channel) && visible.subscription(it));
-    let alarms = table.alarms().filter(|alarm| shows_alarm(&table, visible, alarm)).take(MAX_ALARMS);
-    let alarms: Vec<Alarm> = alarms
+    let alarms = table.alarms().filter(|alarm| shows_alarm(&table, visible, alarm));
+    let mut alarms: Vec<Alarm> = alarms
         .map(|alarm| Alarm {
             broker: whole.name.clone(),
             why: alarm.view.why.split(LARGEST).take(1).collect(),
             ..alarm.view.clone()
         })
         .collect();
+    let alarms_omitted = alarms.len().saturating_sub(MAX_ALARMS);
+    alarms.truncate(MAX_ALARMS);
     let well = format!("{} is running.", whole.name);
     let changes = whole.changes.iter().filter(|notice| visible.notice_by(&notice.by)).cloned().collect();
     let base = match visible.broker() {
@@ -66,6 +68,7 @@ pub(super) fn limit(app: &App, whole: Overview) -> Overview {
         channels: counts.filter(|it| it.kind == StoreKind::Channel).count(),
         joins: table.joins().filter(|line| visible.join(&line.view)).count(),
         alarms,
+        alarms_omitted,
         changes,
         ..base
     }

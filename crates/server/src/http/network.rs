@@ -1,83 +1,17 @@
-//! `/api/v1/explain` and `/api/v1/network`: where an address leads, and what is known of the other brokers.
+//! `/api/v1/network`: the other brokers, their consumers, and the routes to them.
 
 use super::App;
 use super::answers::Large;
 use super::body::{Names, NoParams, Params};
 use super::errors::{ApiError, ApiResult};
 use super::paging::{PageParams, first_page};
-use crate::handoff::admin::AdminError;
 use axum::Json;
 use postroad_api::{
-    ActivityView, DemandView, Disposal, InstanceView, Items, MatchView, NetworkBrokerView, Retirement, ask,
+    ActivityView, DemandView, Disposal, InstanceView, Items, NetworkBrokerView, Retirement, ask,
 };
-use postroad_model::refusal::Code;
-use postroad_resolver::{Intent, Place};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::{Value, json};
-
-/// `?address=&intent=&verbose=&trace=`.
-#[derive(Debug, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub(super) struct ExplainParams {
-    address: String,
-    #[serde(default = "put")]
-    #[schemars(with = "String")]
-    intent: Intent,
-    #[serde(default)]
-    verbose: bool,
-    #[serde(default)]
-    trace: bool,
-}
-
-const fn put() -> Intent {
-    Intent::Put
-}
-
-/// How an address is resolved; `text` is the same for people. With `trace`, `next` has the explanations of the brokers on the way.
-pub(super) async fn explain(
-    app: App,
-    Params(ExplainParams { address, intent, verbose, trace }): Params<ExplainParams>,
-) -> ApiResult<Json<Value>> {
-    if trace && intent != Intent::Put {
-        let text = "only sending can be traced: omit 'intent'";
-        return Err(ApiError::bad_value("query", "trace", text));
-    }
-    if trace {
-        let (mut own, next) = app.admin.ask(ask::trace(address, verbose)).await?;
-        own["next"] = next.into();
-        return Ok(Json(own));
-    }
-    let meaning = postroad_adapter_openwire::other_meaning(&address);
-    let mut explanation = app.admin.ask(ask::explain(address, intent)).await?;
-    explanation.notes.extend(meaning);
-    if let (Intent::Put, Ok(Place::Topic(topic) | Place::Channel(topic))) = (intent, &explanation.result) {
-        explanation.notes.extend(receivers(&app, topic.clone()).await?);
-    }
-    Ok(Json(explanation.json(verbose)))
-}
-
-/// Receivers of a publication that an explanation names at most.
-const RECEIVERS: usize = 100;
-
-/// A line for each subscription, join and broker that gets the publications of a topic, as far as the caller may see it.
-async fn receivers(app: &App, topic: String) -> ApiResult<Vec<String>> {
-    let (found, total) = match app.admin.ask(ask::match_topic(topic, RECEIVERS)).await {
-        Err(AdminError::Refused(refusal)) if refusal.code == Code::NotAuthorized => {
-            return Ok(vec!["listing receivers requires the permission 'view' for the topic".to_owned()]);
-        }
-        result => result?,
-    };
-    let more = (total > RECEIVERS)
-        .then(|| "the list of receivers is truncated: see 'postroad subscription list'".to_owned());
-    Ok(found.iter().map(receiver_note).chain(more).collect())
-}
-
-fn receiver_note(MatchView { subscription, filter, to, gets, why }: &MatchView) -> String {
-    let verb = if *gets { "goes to" } else { "does not go to" };
-    let through = to.as_ref().map(|to| format!("{to}, through ")).unwrap_or_default();
-    format!("{verb} {through}{subscription} ({filter}): {why}")
-}
 
 /// `?queue=`.
 #[derive(Debug, Default, Deserialize, JsonSchema)]

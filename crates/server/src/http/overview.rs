@@ -29,6 +29,8 @@ const WITHIN: Duration = Duration::from_secs(2);
 pub(super) const MAX_ALARMS: usize = 50;
 /// Notices of one broker that others are told.
 const MAX_CHANGES: usize = 8;
+/// The state of a link of which neither end responds.
+const UNKNOWN: &str = "unknown";
 
 /// An overview of this broker, from the table of statistics.
 fn own(info: &ServerInfo) -> Overview {
@@ -56,6 +58,7 @@ fn own(info: &ServerInfo) -> Overview {
         waits: link.view.waiting + link.view.given,
         oldest_ms: link.view.oldest_ms.unwrap_or_default(),
         next_call_in_ms: link.view.next_call_in_ms,
+        round_trip_ms: link.view.transport.as_ref().and_then(|line| line.round_trip_ms),
         cost: link.cost,
         samples: link.forwarded.samples(),
     });
@@ -81,6 +84,7 @@ fn own(info: &ServerInfo) -> Overview {
         delivered: table.delivered.samples(),
         waiting: table.waiting.samples(),
         links: links.collect(),
+        alarms_omitted: table.alarms().count().saturating_sub(MAX_ALARMS),
         alarms: alarms.take(MAX_ALARMS).map(with_name).collect(),
         changes: table.notices().take(MAX_CHANGES).map(|notice| at(notice, &info.name)).collect(),
         ..overview
@@ -252,26 +256,7 @@ fn merged(
     known: &[NetworkLinkView],
     now: u64,
 ) -> NetworkOverview {
-    let mut links: BTreeMap<Ends, NetworkLink> = BTreeMap::new();
-    // A broker that answers names its links itself. The last word of its neighbour may name one that is deleted.
-    let answers = |name: &str| brokers.get(name).is_some_and(|broker| broker.answers);
-    for link in known.iter().filter(|link| !answers(&link.broker) && !answers(&link.to)) {
-        let (a, b) = ends(&link.broker, &link.to);
-        let link =
-            NetworkLink { a: a.clone(), b: b.clone(), state: "running".into(), ..NetworkLink::default() };
-        links.insert((a, b), link);
-    }
-    for broker in brokers.values().filter(|broker| broker.answers) {
-        for link in &broker.overview.links {
-            let (a, b) = ends(&broker.overview.name, &link.to);
-            let entry = links.entry((a.clone(), b.clone())).or_insert_with(|| NetworkLink {
-                a,
-                b,
-                ..NetworkLink::default()
-            });
-            tell(entry, &broker.overview.name, link);
-        }
-    }
+    let mut links = merged_links(brokers, known);
     let other_way = mark_detours(&mut links);
     let joined = joined(brokers, &links);
     links.retain(|(a, _), _| joined.contains(a));
@@ -291,13 +276,18 @@ fn merged(
             };
             let (a, b) = ends(&alarm.broker, &to.to);
             let what = format!("Link {a} – {b} is down");
-            let count = cut.get(&(a.clone(), b.clone())).map_or(0, |known| known.count) + alarm.count;
-            cut.insert((a, b), Alarm { what, count, ..alarm.clone() });
+            let other = cut.remove(&(a.clone(), b.clone()));
+            let count = other.as_ref().map_or(0, |other| other.count) + alarm.count;
+            // The end with the larger backlog names its queues.
+            let told = other.filter(|other| other.count > alarm.count).unwrap_or_else(|| alarm.clone());
+            cut.insert((a, b), Alarm { what, count, ..told });
         }
     }
     alarms.extend(cut.into_values());
-    let silent_ones = shown.iter().filter(|broker| !broker.answers && !broker.activemq);
-    alarms.extend(silent_ones.map(|broker| silent(broker, now)));
+    let behind = behind(brokers, &links);
+    let is_silent =
+        |it: &&&BrokerOverview| !it.answers && !it.activemq && !behind.contains_key(&it.overview.name);
+    alarms.extend(shown.iter().filter(is_silent).map(|broker| silent(broker, &behind, now)));
     alarms.sort_by(|a, b| b.severity.cmp(&a.severity).then(a.since.cmp(&b.since)));
     let answering = brokers.values().filter(|broker| broker.answers);
     let mut changes: Vec<Notice> = answering.flat_map(|broker| broker.overview.changes.clone()).collect();
@@ -310,7 +300,7 @@ fn merged(
             changes: Vec::new(),
             ..broker.overview.clone()
         };
-        BrokerOverview { overview, ..broker.clone() }
+        BrokerOverview { behind: behind.get(&overview.name).cloned(), overview, ..broker.clone() }
     };
     NetworkOverview {
         name: own.to_owned(),
@@ -322,7 +312,38 @@ fn merged(
     }
 }
 
-/// The brokers that answer, and those to which links lead from them, also by the last word of a silent one.
+/// Each link once, with the figures of both ends.
+fn merged_links(
+    brokers: &BTreeMap<String, BrokerOverview>,
+    known: &[NetworkLinkView],
+) -> BTreeMap<Ends, NetworkLink> {
+    let mut links: BTreeMap<Ends, NetworkLink> = BTreeMap::new();
+    // A broker that answers names its links itself. The last word of its neighbour may name one that is deleted.
+    let answers = |name: &str| brokers.get(name).is_some_and(|broker| broker.answers);
+    let last_words =
+        brokers.values().flat_map(|it| it.overview.links.iter().map(|link| (&it.overview.name, &link.to)));
+    let all = known.iter().map(|link| (&link.broker, &link.to)).chain(last_words);
+    for (from, to) in all.filter(|(from, to)| !answers(from) && !answers(to)) {
+        let (a, b) = ends(from, to);
+        let link =
+            NetworkLink { a: a.clone(), b: b.clone(), state: UNKNOWN.into(), ..NetworkLink::default() };
+        links.insert((a, b), link);
+    }
+    for broker in brokers.values().filter(|broker| broker.answers) {
+        for link in &broker.overview.links {
+            let (a, b) = ends(&broker.overview.name, &link.to);
+            let entry = links.entry((a.clone(), b.clone())).or_insert_with(|| NetworkLink {
+                a,
+                b,
+                ..NetworkLink::default()
+            });
+            tell(entry, &broker.overview.name, link);
+        }
+    }
+    links
+}
+
+/// The brokers that answer, and those to which links lead from them.
 fn joined(
     brokers: &BTreeMap<String, BrokerOverview>,
     links: &BTreeMap<Ends, NetworkLink>,
@@ -333,10 +354,35 @@ fn joined(
     while let Some(name) = waiting.pop() {
         if joined.insert(name.clone()) {
             waiting.extend(links.keys().filter(|(a, b)| a == name || b == name).flat_map(|(a, b)| [a, b]));
-            waiting.extend(brokers.get(name).iter().flat_map(|it| &it.overview.links).map(|link| &link.to));
         }
     }
     joined
+}
+
+/// The brokers that only unknown links lead to, each with the nearest silent broker that is a peer of a responding one.
+fn behind(
+    brokers: &BTreeMap<String, BrokerOverview>,
+    links: &BTreeMap<Ends, NetworkLink>,
+) -> BTreeMap<String, String> {
+    let (mut seen, mut beyond) = (BTreeSet::<&String>::new(), BTreeMap::<&String, Vec<&String>>::new());
+    for ((a, b), link) in links {
+        if link.state == UNKNOWN {
+            beyond.entry(a).or_default().push(b);
+            beyond.entry(b).or_default().push(a);
+        } else {
+            seen.extend([a, b]);
+        }
+    }
+    let is_postroad = |name: &&&String| brokers.get(**name).is_some_and(|broker| !broker.activemq);
+    let mut waiting: VecDeque<_> = seen.iter().filter(is_postroad).map(|name| (*name, *name)).collect();
+    let mut behind = BTreeMap::new();
+    while let Some((name, first)) = waiting.pop_front() {
+        for next in beyond.get(name).into_iter().flatten().filter(|next| seen.insert(**next)) {
+            behind.insert((*next).clone(), first.clone());
+            waiting.push_back((*next, first));
+        }
+    }
+    behind
 }
 
 /// Adds what the broker at one end says of a link.
@@ -345,6 +391,7 @@ fn tell(entry: &mut NetworkLink, broker: &str, link: &LinkOverview) {
     // Several links may lead to one neighbour.
     *rate = Some(rate.unwrap_or_default() + link.rate);
     entry.waits += link.waits;
+    entry.round_trip_ms = entry.round_trip_ms.max(link.round_trip_ms);
     entry.oldest_ms = entry.oldest_ms.max(link.oldest_ms);
     let state = match &*link.state {
         state @ ("running" | "stopped") => state,
@@ -408,9 +455,14 @@ fn way(links: &BTreeMap<Ends, NetworkLink>, from: &str, to: &str) -> Vec<Ends> {
     way
 }
 
-fn silent(broker: &BrokerOverview, now: u64) -> Alarm {
+fn silent(broker: &BrokerOverview, behind: &BTreeMap<String, String>, now: u64) -> Alarm {
+    let hidden = behind.iter().filter(|(_, first)| **first == broker.overview.name);
+    let hidden = hidden.map(|(name, _)| name.as_str()).collect();
     let since = if broker.answered == 0 { now } else { broker.answered };
-    Alarm { broker: broker.overview.name.clone(), ..Condition::BrokerSilent { broker }.since(since).view }
+    Alarm {
+        broker: broker.overview.name.clone(),
+        ..Condition::BrokerSilent { broker, hidden }.since(since).view
+    }
 }
 
 #[cfg(test)]
@@ -482,7 +534,11 @@ mod tests {
             (network.brokers.len(), network.links.len(), network.alarms.len())
         };
         assert_eq!(shown(&[], &[("b", "a"), ("b", "c")]), (1, 0, 0), "the link was deleted");
-        assert_eq!(shown(&[("b", "retrying")], &[]), (3, 1, 3));
+        assert_eq!(
+            shown(&[("b", "retrying")], &[]),
+            (3, 2, 2),
+            "only b is reported, and its link to c is unknown"
+        );
     }
 
     #[test]

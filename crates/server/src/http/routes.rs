@@ -182,7 +182,7 @@ fn of_statistics() -> Vec<Route> {
 /// Routes for the network of brokers, and the decisions in it.
 fn of_network() -> Vec<Route> {
     vec![
-        look("/explain", "Explain how messages to an address are routed", get(network::explain))
+        look("/explain", "Explain how messages to an address are routed", get(super::explain::explain))
             .about(Subject::Any),
         look("/explain/message", "Trace a message to its current locations", get(trace::message))
             .about(Subject::Any),
@@ -573,11 +573,17 @@ fn of_messages() -> Vec<Route> {
     ]
 }
 
-fn of_policies() -> [Route; 6] {
+fn of_policies() -> [Route; 7] {
     let one = "/policies/{name}";
     [
         look("/policies", "All policies", get(definitions::list::<PolicySettings>)),
         look(one, "One policy", get(definitions::show::<PolicySettings>)),
+        look(
+            "/policies/{name}/destinations",
+            "The destinations that a policy matches, and the settings that they override",
+            get(super::policy_effects::list),
+        )
+        .in_turns(),
         change("PUT", one, "Define policy {name}", put(policies::put)).with_dry_run(),
         change("PATCH", one, "Change policy {name}", patch(policies::alter)).with_dry_run(),
         change("DELETE", one, "Delete policy {name}", delete(policies::delete)).with_dry_run(),

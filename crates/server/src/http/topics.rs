@@ -40,7 +40,8 @@ pub(super) async fn matches(
     Names(topic): Names<String>,
     Params(page): Params<PageParams>,
 ) -> ApiResult<Json<Value>> {
-    let (items, total) = app.admin.ask(ask::match_topic(topic, page.limit()?)).await?;
+    let (items, total) =
+        app.admin.ask(ask::match_topic(topic, page.limit()?, postroad_api::Leg::default())).await?;
     Ok(Json(json!({ "items": items, "total": total })))
 }
 

@@ -26,6 +26,7 @@ pub(crate) mod leaf;
 pub(crate) mod network_views;
 pub(crate) mod offline_rosters;
 pub(crate) mod plan;
+pub(crate) mod receivers;
 pub(crate) mod redaction;
 pub(crate) mod replay;
 pub(crate) mod route_views;

@@ -37,23 +37,13 @@ pub(crate) fn plan_routes(broker: &mut Broker, key: StoreKey) {
         return;
     };
     let of = Key::Queue(Arc::clone(&store.name));
-    let (mut exits, subject) =
-        (broker.storage.state.federation.exits(), Subject::Queue(of.name().to_string()));
-    let may_get = |link| {
-        let links = &broker.storage.state.federation.peers.links;
-        links.get(&link).is_some_and(|link| broker.storage.state.may_get(link, &subject))
-    };
-    exits.retain(|exit| may_get(exit.link));
+    let mut exits = exits_for(&broker.storage.state, of.name());
     let State { federation, stores, .. } = &mut broker.storage.state;
     let Some(network) = federation.routing.network.as_mut() else { return };
     let (demand, consumers) = wanted_by(network, &of, &exits, &stores[key].expect_queue().routes.demand);
     for exit in &mut exits {
-        let way = |demand: &RemoteConsumers| {
-            let may_go = demand.always_over.as_ref().is_none_or(|over| *over == exit.name);
-            let way = may_go.then(|| network.way(&exit.name, demand.broker, &[], Some(&of)));
-            way.and_then(Result::ok).map(|way| way.priority)
-        };
-        exit.priorities = demand.iter().map(way).collect();
+        exit.priorities =
+            demand.iter().map(|demand| priority_over(network, exit, demand, &[], &of)).collect();
     }
     let target = Address { name: of.name().to_string(), ..Address::default() }.to_string();
     let (mut wanted, mut shares) = (BTreeMap::<FlowKey, Vec<LinkKey>>::new(), Vec::new());
@@ -104,13 +94,72 @@ pub(crate) fn reaches_any(
     if holders.is_empty() {
         return false;
     }
-    let (mut exits, subject) = (state.federation.exits(), Subject::Queue(queue.name().to_string()));
-    exits.retain(|exit| state.may_get(&state.federation.peers.links[&exit.link], &subject));
+    let exits = exits_for(state, queue.name());
     state.federation.routing.network.as_mut().is_some_and(|network| {
         exits
             .iter()
             .any(|exit| holders.iter().any(|to| network.way(&exit.name, *to, &[], Some(queue)).is_ok()))
     })
+}
+
+/// A way over a neighbour to a broker that wants a queue's messages.
+pub(super) struct Outlet {
+    pub(super) neighbour: Arc<str>,
+    /// The broker that wants them, and its name.
+    pub(super) broker: BrokerId,
+    pub(super) name: String,
+    pub(super) priority: i32,
+    /// All its consumers have selectors.
+    pub(super) is_selective: bool,
+    /// Joins or subscriptions fill its queue.
+    pub(super) makes_copies: bool,
+    /// It gets the messages with or without consumers.
+    pub(super) is_static: bool,
+}
+
+/// The ways that are open to a message of a queue that has passed these brokers. The queue need not exist yet.
+pub(super) fn outlets(state: &mut State, queue: &str, passed: &[String]) -> Vec<Outlet> {
+    if state.queues.get(queue).is_some_and(|key| !state.stores[*key].is_public_queue()) {
+        return Vec::new();
+    }
+    let (exits, of) = (exits_for(state, queue), Key::Queue(queue.into()));
+    let Some(network) = state.federation.routing.network.as_mut() else { return Vec::new() };
+    let passed: Vec<BrokerId> = passed.iter().filter_map(|name| network.broker(name)).collect();
+    let mut outlets = Vec::new();
+    for demand in wanted_by(network, &of, &exits, &[]).0 {
+        let name = network.name(demand.broker).map_or_else(|| demand.broker.to_string(), |it| it.to_string());
+        outlets.extend(exits.iter().filter_map(|exit| {
+            Some(Outlet {
+                priority: priority_over(network, exit, &demand, &passed, &of)?,
+                neighbour: Arc::clone(&exit.to),
+                broker: demand.broker,
+                name: name.clone(),
+                is_selective: !demand.selectors.is_empty(),
+                makes_copies: !demand.copies.is_empty(),
+                is_static: demand.always_over.is_some(),
+            })
+        }));
+    }
+    outlets
+}
+
+/// The links whose neighbours may get the messages of a queue.
+fn exits_for(state: &State, queue: &str) -> Vec<Exit> {
+    let (mut exits, subject) = (state.federation.exits(), Subject::Queue(queue.to_owned()));
+    exits.retain(|exit| state.may_get(&state.federation.peers.links[&exit.link], &subject));
+    exits
+}
+
+/// The priority of the way over a link to some consumers, if there is one.
+fn priority_over(
+    network: &mut Network,
+    exit: &Exit,
+    demand: &RemoteConsumers,
+    passed: &[BrokerId],
+    of: &Key,
+) -> Option<i32> {
+    let may_go = demand.always_over.as_ref().is_none_or(|over| *over == exit.name);
+    may_go.then(|| network.way(&exit.name, demand.broker, passed, Some(of)))?.ok().map(|way| way.priority)
 }
 
 /// Links have changed: queues may always cross some of them, whether or not somebody consumes there.

@@ -58,7 +58,7 @@ pub(crate) fn explained(broker: &mut Broker, written: &str, intent: Intent) -> R
     Ok(explanation)
 }
 
-fn explain_routes(broker: &mut Broker, explanation: &mut Explanation) {
+pub(super) fn explain_routes(broker: &mut Broker, explanation: &mut Explanation) {
     let (Intent::Put | Intent::Arrive, Ok(Place::Queue(name))) = (explanation.intent, &explanation.result)
     else {
         return;

@@ -1,15 +1,17 @@
 //! Address tracing: the next brokers on a message's route say how they resolve its address (EXP-3).
 
-use crate::admin::Response;
+use crate::admin::{Leg, Response};
+use crate::broker::Broker;
 use crate::command::ConnId;
 use crate::effect::Step;
 use crate::federation::peer::{connection, remote_admin};
 use crate::federation::routing::gossip::send_control;
-use crate::federation::routing::network_views;
+use crate::federation::routing::{network_views, receivers};
 use crate::scheduler::Task;
 use crate::storage::Storage;
+use postroad_model::address::Address;
 use postroad_model::name::shorten;
-use postroad_model::refusal::Code;
+use postroad_model::refusal::{Code, Refusal};
 use postroad_network::Control;
 use postroad_resolver::{Ask, Explanation, Intent, Place};
 use serde_json::{Value, json};
@@ -75,9 +77,19 @@ struct Trace {
 }
 
 /// Explains an address here and at every broker on the way; the operator is answered when all have, or are too late.
-pub(crate) fn trace_address(storage: &mut Storage, reply: u64, explanation: &Explanation, verbose: bool) {
+pub(crate) fn trace_address(
+    broker: &mut Broker,
+    reply: u64,
+    written: &str,
+    leg: &Leg,
+    verbose: bool,
+) -> Result<(), Refusal> {
+    let address = Address::parse(written, None)?;
+    let mut explanation = receivers::resolve(broker.state(), &address, leg.arrival);
+    let own = receivers::station(broker, &mut explanation, leg, verbose);
     let trace = Trace { verbose, within_ms: WITHIN_MS, passed: Vec::new() };
-    trace_on(storage, Asker::Operator(reply), explanation, trace);
+    trace_on(&mut broker.storage, Asker::Operator(reply), &explanation, own, trace);
+    Ok(())
 }
 
 /// A neighbour asks how this broker resolves an address that would arrive from there.
@@ -105,12 +117,18 @@ pub(crate) fn hear_question(storage: &mut Storage, conn: ConnId, number: u64, te
         within_ms: question.get("within_ms").and_then(Value::as_u64).unwrap_or_default().min(WITHIN_MS),
         passed: question.get("passed").and_then(Value::as_array).cloned().unwrap_or_default(),
     };
-    trace_on(storage, Asker::Neighbour { conn, number }, &explanation, trace);
+    let own = explanation.json(trace.verbose);
+    trace_on(storage, Asker::Neighbour { conn, number }, &explanation, own, trace);
 }
 
 /// Asks the next broker, if the address leads further on.
-fn trace_on(storage: &mut Storage, asker: Asker, explanation: &Explanation, mut trace: Trace) {
-    let mut own = explanation.json(trace.verbose);
+fn trace_on(
+    storage: &mut Storage,
+    asker: Asker,
+    explanation: &Explanation,
+    mut own: Value,
+    mut trace: Trace,
+) {
     let next = network_views::next_on_way(&storage.state, explanation);
     let name = Value::from(storage.state.settings.name.as_str());
     let ends_here = explanation.result.as_ref().is_ok_and(|place| !matches!(place, Place::Away { .. }));

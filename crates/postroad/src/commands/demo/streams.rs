@@ -51,7 +51,12 @@ fn between_brokers() -> Result<(), Box<dyn Error>> {
         let published = format!("{at_london}/{TOPIC}");
         let subscribed = format!("{at_munich}/{TOPIC}");
         let subscriber = subscribe(&munich, &subscribed).await?;
-        while network.ask("london", ask::match_topic(published.clone(), 1)).await?.0.is_empty() {
+        while network
+            .ask("london", ask::match_topic(published.clone(), 1, postroad_api::Leg::default()))
+            .await?
+            .0
+            .is_empty()
+        {
             tokio::time::sleep(POLL).await;
         }
         send_all(

@@ -43,6 +43,17 @@ fn object(members: &[(&str, &str)]) -> Value {
     json!({ "type": "object", "properties": Value::from_iter(members.iter().map(|(name, kind)| (*name, of(kind)))) })
 }
 
+/// The explanation of an address.
+fn explanation(types: &mut Types) -> Value {
+    let lists = [("next", "object[]"), ("candidates", "object[]"), ("way", "string[]")];
+    let others = [("text", "string"), ("summary", "string"), ("complete", "boolean"), ("choice", "object")];
+    let mut explanation = object(&[&lists[..], &others].concat());
+    let members = &mut explanation["properties"];
+    members["receivers"] = json!({ "type": "array", "items": types.of::<postroad_api::Receiver>() });
+    members["destinations"] = json!({ "type": "array", "items": types.of::<postroad_api::Destination>() });
+    explanation
+}
+
 fn page(item: &Value) -> Value {
     let mut page = object(&[("next", "string"), ("total", "integer")]);
     page["properties"]["items"] = json!({ "type": "array", "items": item });
@@ -192,13 +203,10 @@ fn of_network(method: &str, path: &[&str], types: &mut Types) -> Option<Shape> {
     };
     Some(match (method, path) {
         (_, ["network"]) => answers(types.of::<NetworkOverview>()),
-        (_, ["explain"]) => answers(object(&[
-            ("text", "string"),
-            ("next", "object[]"),
-            ("candidates", "object[]"),
-            ("choice", "object"),
-        ]))
-        .query::<network::ExplainParams>(),
+        (_, ["explain"]) => answers(explanation(types)).query::<crate::http::explain::ExplainParams>(),
+        (_, ["policies", _, "destinations"]) => {
+            answers(page(&types.of::<crate::http::policy_effects::PolicyEffect>())).query::<PageParams>()
+        }
         (_, ["explain", "message"]) => explained().query::<trace::MessageParams>(),
         (_, ["network", "topology"]) => answers(types.of::<Topology>()).query::<network::TopologyParams>(),
         (_, ["network", "demand"]) => answers(page(&types.of::<DemandView>())).query::<PageParams>(),

@@ -57,7 +57,7 @@ impl Asker {
         self.ask(ask::count_stranded(vec!["q".into()]));
         self.ask(ask::routes(q(), Vec::new()));
         self.ask(ask::explain(q(), Intent::Put));
-        self.ask(ask::trace(q(), false));
+        self.ask(ask::trace(q(), false, postroad_api::Leg::default()));
         self.ask(ask::delete_store(kind, q(), false, false, true));
         let number = self.ask(ask::list_deleted())[0].number;
         self.ask(ask::undelete(number, None));
@@ -114,7 +114,7 @@ impl Asker {
         self.ask(ask::interest_changes());
         self.ask(ask::explain_interest(c(), None, "B".into()));
         self.ask(ask::topic_status(c(), None, 5));
-        self.ask(ask::match_topic(c(), 5));
+        self.ask(ask::match_topic(c(), 5, postroad_api::Leg::default()));
         self.ask(ask::clear_topic(c()));
         self.ask(ask::retained(c()));
         self.ask(ask::tail_topic(c(), 0));

@@ -153,20 +153,25 @@ alarms! {
         recovery: format!("Cleared: Member {} has different message counts than the leader", view.member),
         headline: Fixed("A member's message counts differ from the leader's."),
     }
-    BrokerSilent { broker: &'a BrokerOverview } => {
+    BrokerSilent { broker: &'a BrokerOverview, hidden: Vec<&'a str> } => {
         code: "BROKER_SILENT", severity: Bad, subject: Subject::Broker(broker.overview.name.clone()),
         text: format!("Broker {} does not respond", broker.overview.name),
-        remedy: match broker.answered {
-            0 => format!("{}. The broker has not responded yet.", broker.reason),
-            _ => format!("{}. Showing its last reported statistics.", broker.reason),
-        },
+        remedy: format!(
+            "{}. Check that it is running, and that its links are up. {}{}",
+            capital(&broker.reason),
+            if broker.answered == 0 { "It has not responded yet." } else { "Its last reported statistics are shown." },
+            if hidden.is_empty() { String::new() } else { format!(" Behind it, in an unknown state: {}.", listed(hidden)) }
+        ),
         recovery: format!("Broker {} is responding again", broker.overview.name),
         headline: Counted("broker does", "brokers do", "not respond."),
     }
     LinkCut { link: &'a LinkLine, waiting: u64 } => {
         code: "LINK_CUT", severity: Bad, subject: Subject::Link(link.name.clone()),
         text: format!("Link to {} is down", link.to()),
-        remedy: reconnection(&link.reason, link.view.state, link.view.next_call_in_ms) + &backlog(waiting),
+        remedy: format!(
+            "{} Check that {} is running, and the link's address, network and credentials.{}{}",
+            reconnection(&link.reason, link.view.state, link.view.next_call_in_ms), link.to(), backlog(waiting), held_up(link)
+        ),
         recovery: format!("Link to {} is running again", link.to()),
         headline: Custom(|totals| {
             let down = if totals.has_other_route { "down; queues use another route." } else { "down." };
@@ -191,7 +196,10 @@ alarms! {
     LinkRefused { link: &'a LinkLine, reasons: Vec<&'a str>, waiting: u64 } => {
         code: "LINK_REFUSED", severity: Bad, subject: Subject::Link(link.name.clone()),
         text: format!("Broker {} refuses messages", link.to()),
-        remedy: format!("{}. {} for it.", capital(&listed(reasons)), waiting_messages(waiting)),
+        remedy: format!(
+            "{}. {} for it. Free capacity there, or grant this broker the permission.",
+            capital(&listed(reasons)), waiting_messages(waiting)
+        ),
         recovery: format!("Broker {} accepts messages again", link.to()),
         headline: Counted("peer refuses", "peers refuse", "messages."),
         count: waiting,
@@ -199,7 +207,10 @@ alarms! {
     BridgeCut { bridge: &'a BridgeLine, waiting: u64 } => {
         code: "BRIDGE_CUT", severity: Bad, subject: Subject::Bridge(bridge.name.clone()),
         text: format!("Bridge {} is down", bridge.name),
-        remedy: reconnection(&bridge.view.reason, bridge.view.state, bridge.view.next_call_in_ms) + &backlog(waiting),
+        remedy: format!(
+            "{} Check that the server is running, and the bridge's address, network and credentials.{}",
+            reconnection(&bridge.view.reason, bridge.view.state, bridge.view.next_call_in_ms), backlog(waiting)
+        ),
         recovery: format!("Bridge {} is connected again", bridge.name),
         headline: Counted("bridge is", "bridges are", "down."),
         count: waiting,
@@ -207,7 +218,10 @@ alarms! {
     BridgeRefused { bridge: &'a BridgeLine, waiting: u64 } => {
         code: "BRIDGE_REFUSED", severity: Bad, subject: Subject::Bridge(bridge.name.clone()),
         text: format!("A rule of bridge {} is blocked", bridge.name),
-        remedy: format!("{}.{}", bridge.view.refusals(), backlog(waiting)),
+        remedy: format!(
+            "{}.{} Create the address, free capacity in it, or grant the bridge's user the permission.",
+            bridge.view.refusals(), backlog(waiting)
+        ),
         recovery: format!("Bridge {} no longer has blocked rules", bridge.name),
         headline: Counted("bridge has", "bridges have", "a blocked rule."),
         count: waiting,
@@ -215,7 +229,10 @@ alarms! {
     BridgeSession { bridge: &'a BridgeLine } => {
         code: "BRIDGE_SESSION", severity: Warn, subject: Subject::Bridge(bridge.name.clone()),
         text: format!("The MQTT session of bridge {} was shortened or lost", bridge.name),
-        remedy: format!("{}. Run `bridge start` to clear this alarm.", capital(&bridge.view.session_warning)),
+        remedy: format!(
+            "{}. Raise the server's session limits, or lower session_expiry. To clear this alarm, run 'postroad bridge start {}'.",
+            capital(&bridge.view.session_warning), bridge.name
+        ),
         recovery: format!("The session alarm of bridge {} was cleared", bridge.name),
         headline: Counted("bridge has", "bridges have", "a shortened or lost session."),
     }
@@ -223,7 +240,7 @@ alarms! {
         code: "XMITQ_UNSERVED", severity: Bad, subject: destination(queue),
         text: format!("Transmission queue {} has no link", queue.name),
         remedy: format!(
-            "{} in this queue for another broker. For the cause, run 'postroad net stuck'.",
+            "{} in this queue for another broker. Create a link to it, or retire it. For the cause, run 'postroad net stuck'.",
             waiting_messages(queue.depth)
         ),
         recovery: format!("{} is served by a link again, or is empty", queue.name),
@@ -235,7 +252,7 @@ alarms! {
         code: "BROKER_ABSENT", severity: Warn, subject: Subject::Broker(broker.name.clone()),
         text: format!("Messages are waiting for subscribers on {}", broker.name),
         remedy: format!(
-            "{} for that broker. If it is permanently lost, run 'postroad broker retire {}'.",
+            "{} for that broker. Start it. If it is permanently lost, run 'postroad broker retire {}'.",
             waiting_messages(broker.waiting), broker.name
         ),
         recovery: format!("Broker {} has reconnected, or was retired", broker.name),
@@ -246,7 +263,7 @@ alarms! {
         code: "JOIN_WAITS", severity: Bad, subject: Subject::Join(join.name.clone()),
         text: format!("Join {} is blocked", join.name),
         remedy: format!(
-            "{}. Backlog: {} in {}.",
+            "{}. Backlog: {} in {}. Create the destination, free capacity there, or restore the link to it.",
             capital(if join.reason.is_empty() { "its events are not forwarded" } else { &join.reason }),
             plural(join.lag_events, "event"), join.settings.source
         ),
@@ -345,7 +362,7 @@ alarms! {
     CertificateUnusable { fault: String } => {
         code: "CERTIFICATE_UNUSABLE", severity: Warn, subject: Subject::ThisBroker,
         text: "Changed certificate files can't be used",
-        remedy: format!("{fault}. The previous certificates remain in use, but a restart would fail."),
+        remedy: format!("{fault}. Correct the files. The previous certificates remain in use, but a restart would fail."),
         recovery: "The certificate files are valid again",
         headline: Counted("new certificate", "new certificates", "can't be used."),
     }
@@ -362,7 +379,7 @@ alarms! {
     MemberCertificateUnusable { view: &'a MemberView } => {
         code: "MEMBER_CERTIFICATE_UNUSABLE", severity: Warn, subject: member(view),
         text: format!("The changed certificate files of member {} can't be used", view.member),
-        remedy: "Its log has the reason. Its previous certificates remain in use, but its restart would fail.",
+        remedy: "Correct the files; its log has the reason. Its previous certificates remain in use, but its restart would fail.",
         recovery: format!("The certificate files of member {} are valid again", view.member),
         headline: Counted("member has", "members have", "certificate files that can't be used."),
     }
@@ -398,7 +415,8 @@ alarms! {
         code: "CLIENT_STUCK", severity: Warn, subject: Subject::Client(client.count.number, Box::new(longest.clone())),
         text: format!("Client {} is stalled", client.name()),
         remedy: format!(
-            "The client has held {} from {} for {} without acknowledging any.",
+            "The client has held {} from {} for {} without acknowledging any. Check the application, or close its connection to \
+             have the messages redelivered.",
             plural(longest.held, "message"), longest.store.as_deref().unwrap_or("a queue"), age(held_ms)
         ),
         recovery: format!("Client {} is acknowledging messages again, or has disconnected", client.name()),
@@ -411,7 +429,7 @@ alarms! {
     MessagesRefused { store: &'a StoreCount, rate: f64 } => {
         code: "MESSAGES_REFUSED", severity: Warn, subject: destination(store),
         text: format!("{} refuses messages", store.name),
-        remedy: format!("Refused messages: {rate} per second over the last ten seconds. Check whether the destination is full."),
+        remedy: format!("Refused messages: {rate} per second over the last ten seconds. If it is full, add consumers or raise its capacity."),
         recovery: format!("{} accepts messages again", store.name),
         headline: Counted("store refuses", "stores refuse", "messages."),
         affects: [affected(store.kind, &store.name, "refuses messages")],
@@ -419,7 +437,7 @@ alarms! {
     LinkWarned { link: &'a LinkLine } => {
         code: "LINK_WARNED", severity: Warn, subject: Subject::Link(link.name.clone()),
         text: format!("Link to {} has a warning", link.to()),
-        remedy: format!("{}. Run `link start` to clear this warning.", capital(&link.view.warning)),
+        remedy: format!("{}. Fix the cause. To clear this warning, run 'postroad link start {}'.", capital(&link.view.warning), link.name),
         recovery: format!("Link to {} no longer has a warning", link.to()),
         headline: Counted("link has", "links have", "a warning."),
     }
@@ -438,7 +456,10 @@ alarms! {
     QueueUnattended { queue: &'a StoreCount, waited_ms: u64 } => {
         code: "QUEUE_UNATTENDED", severity: Warn, subject: destination(queue),
         text: if queue.paused { format!("{} is paused", queue.name) } else { format!("Queue '{}' has no consumers", queue.name) },
-        remedy: format!("{}, the oldest for {}.", waiting_messages(queue.depth), age(waited_ms)),
+        remedy: format!(
+            "{}, the oldest for {}. {}", waiting_messages(queue.depth), age(waited_ms),
+            if queue.paused { "Resume the queue." } else { "Start a consumer, or check the links to the brokers that have one." }
+        ),
         recovery: format!("{} has a consumer again, or is empty", queue.name),
         headline: Counted("queue has", "queues have", "messages but no consumer."),
         count: queue.depth,
@@ -524,6 +545,12 @@ fn size(bytes: u64) -> String {
     }
 }
 
+/// A sentence about the three queues with the most messages for a link.
+fn held_up(link: &LinkLine) -> String {
+    let flows = link.view.flows.iter().map(|flow| (flow.waiting + flow.given, &flow.queue));
+    most(flows.filter(|(messages, _)| *messages > 0), grouped)
+}
+
 /// A sentence about the three queues, channels and subscriptions with the most bytes.
 fn largest(table: &Table) -> String {
     let stores = table
@@ -532,10 +559,17 @@ fn largest(table: &Table) -> String {
         .map(|line| (line.count.bytes, line.count.name.to_string()));
     let subscriptions =
         table.pubsub.backlogs().map(|(_, line)| (line.bytes, format!("subscription {}", line.name())));
-    let mut all: std::collections::BinaryHeap<_> = stores.chain(subscriptions).collect();
+    most(stores.chain(subscriptions), size)
+}
+
+fn most(
+    backlogs: impl Iterator<Item = (u64, impl Ord + std::fmt::Display)>,
+    shown: fn(u64) -> String,
+) -> String {
+    let mut all: std::collections::BinaryHeap<_> = backlogs.collect();
     let names: Vec<String> = std::iter::from_fn(|| all.pop())
         .take(3)
-        .map(|(bytes, name)| format!("{name} ({})", size(bytes)))
+        .map(|(amount, name)| format!("{name} ({})", shown(amount)))
         .collect();
     if names.is_empty() { String::new() } else { format!("{LARGEST}{}.", names.join(", ")) }
 }

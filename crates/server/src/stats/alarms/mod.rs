@@ -41,7 +41,7 @@ pub(crate) struct Affected {
 /// The reason in the row of a paused queue, with or without an alarm.
 pub(crate) const PAUSED: &str = "it is paused";
 
-/// Begins the end of a disk alarm, which only callers get who may view everything.
+/// Begins the end of an alarm that names backlogs, which only callers get who may view everything.
 pub(crate) const LARGEST: &str = " Largest backlogs: ";
 
 /// The object of an alarm. It decides who may see the alarm.

@@ -102,14 +102,14 @@ fn lasting_refusals_of_a_peer_are_one_alarm_for_all_flows() {
         let flows = refusals.iter().map(flow).collect();
         let view = LinkView { state: LinkState::Running, flows, ..LinkView::default() };
         round(&mut table, seconds, |it| it.links.push(link("B", view)));
-        table.alarms().map(|it| (it.code, it.view.why.clone())).collect::<Vec<_>>()
+        table
+            .alarms()
+            .map(|it| (it.code, it.view.count, it.view.why.split('.').take(1).collect()))
+            .collect::<Vec<(_, _, String)>>()
     };
     assert_eq!([at(1, &["no room"]), at(60, &["no room"])], [[], []]);
-    assert_eq!(at(61, &["no room"]), [(LinkRefused, "No room. 3 messages are waiting for it.".to_owned())]);
-    assert_eq!(
-        at(62, &["a", "", "b", "a"]),
-        [(LinkRefused, "A; b. 9 messages are waiting for it.".to_owned())]
-    );
+    assert_eq!(at(61, &["no room"]), [(LinkRefused, 3, "No room".to_owned())]);
+    assert_eq!(at(62, &["a", "", "b", "a"]), [(LinkRefused, 9, "A; b".to_owned())]);
     assert_eq!([at(63, &[""]), at(64, &["no room"])], [[], []]);
 }
 
