@@ -19,6 +19,7 @@ test('the members are shown, a click hands over, and a silent one is an alarm', 
   await row(next).getByRole('button', { name: 'Make leader' }).click();
   await row(next).getByRole('button', { name: 'Hand over' }).click();
   await shows(row(next), '(leader)');
+  await page.getByText('is becoming the leader').waitFor({ state: 'detached' });
   await next.broker.kill();
   await shows(row(next), 'unreachable');
   await shows(page.locator('main h1'), 'One member does not respond');

@@ -18,6 +18,7 @@ const THINGS = {
   authorities: ['shops', { who: 'group:shops', queue: 'jobs', allow: ['send'] }],
   links: ['far', { enabled: false, address: ['amqp://127.0.0.1:1'] }],
   bridges: ['erp', { enabled: false, address: ['amqp://127.0.0.1:1'], fetch: [{ from: 'jobs' }] }],
+  policies: ['small', { queue: 'jobs', max_delivery_attempts: 3 }],
   subscriptions: ['daily', { topic: 'news', to: 'jobs' }],
 };
 

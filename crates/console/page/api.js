@@ -1,4 +1,5 @@
 // The way to the broker: `api/v1`, and nothing else. Other brokers are asked through this one.
+import { advice } from './advice.js';
 import { useEffect, useRef, useState } from './preact.js';
 
 /** @import { Problem, Responses, Rights } from './openapi.js' */
@@ -21,7 +22,7 @@ export const session = { broker: '', user: '', open: false };
 export class Refused extends Error {
   /** @param {Pick<Problem, 'message' | 'code'>} answer @param {number} status */
   constructor({ message, code }, status) {
-    super(message);
+    super(advice(message ?? ''));
     this.code = code;
     this.status = status;
   }

@@ -2,7 +2,8 @@
 import { html, render, useEffect, useRef, useState } from './preact.js';
 import { ask, enc, isForbidden, session, useLive, useRights } from './api.js';
 import { currentRoute } from './controls.js';
-import { count, line, Mark, plural, to } from './parts.js';
+import { count, Fault, line, Mark, plural, to } from './parts.js';
+import { brokerState } from './map.js';
 import { Network } from './network.js';
 import { Broker } from './broker.js';
 import { AllStores } from './stores.js';
@@ -76,8 +77,9 @@ function Console() {
   }, []);
   useEffect(() => { document.querySelector('.side [aria-current]')?.scrollIntoView({ block: 'nearest', inline: 'center' }) }, [page, !network]);
   const search = event => { event.preventDefault(); if (find.current.value.trim()) location.hash = `#/find/${enc(find.current.value.trim())}` };
-  const leave = () => ask('/session', { method: 'DELETE' }).finally(() => location.reload());
-  const busy = (network?.brokers.length ?? 0) > 30 ? network.brokers.filter(b => !b.answers || b.state !== 'info').slice(0, 30) : network?.brokers ?? [];
+  const [stays, stay] = useState(null);
+  const leave = () => ask('/session', { method: 'DELETE' }).then(() => location.reload(), error => stay({ message: `You are still logged in. ${error.message}` }));
+  const faulty = network?.brokers.filter(b => brokerState(b) !== 'info') ?? [], busy = (network?.brokers.length ?? 0) > 30 ? faulty.slice(0, 30) : network?.brokers ?? [];
   return html`<a class="skip" href="#main" onClick=${e => { e.preventDefault(); document.getElementById('main').focus() }}>Skip to content</a>
     <header class="bar"><a class="mark" href="#/" aria-label="Postroad home"><${Sign}/><b>Postroad</b></a>
       <nav id="crumbs" aria-label="Breadcrumb">${crumbs.map(([name, href], i) => html`${i > 0 && html`<span>/</span>`}<a href=${href}>${line(name)}</a>`)}</nav>
@@ -87,9 +89,9 @@ function Console() {
       ${session.user && html`<button class="quiet user" type="button" title="Log out" onClick=${leave}>Log out ${session.user}</button>`}</header>
     <nav class="side" aria-label="Pages and brokers">
       ${pages.map(([id, name, number]) => html`<a href="#/${id}" aria-current=${id === current ? 'page' : null}><span>${name}</span>${number && network && html`<span class="n ${id === 'dead' && number(network) ? 'warn' : 'faint'}">${count(number(network))}</span>`}</a>`)}
-      <h2>Brokers</h2>${busy.map(b => html`<a key=${b.name} href=${to.broker(b.name)} aria-current=${page === 'broker' && b.name === rest[0] ? 'page' : null}><${Mark} state=${b.activemq ? 'info' : b.answers ? b.state : 'bad'}/><span class="who">${line(b.name)}</span><span class="n faint">${b.answers ? `${count(b.in_rate)}/s in` : '–'}</span></a>`)}
-      ${busy.length < (network?.brokers.length ?? 0) && html`<p class="faint">${plural(network.brokers.length - busy.length, 'more broker')} OK</p>`}</nav>
-    <main id="main" tabindex="-1"><${Page} route=${route} network=${network} error=${error} brokers=${brokers}/></main>`;
+      <h2>Brokers</h2>${busy.map(b => html`<a key=${b.name} href=${to.broker(b.name)} aria-current=${page === 'broker' && b.name === rest[0] ? 'page' : null}><${Mark} state=${brokerState(b)}/><span class="who">${line(b.name)}</span><span class="n faint">${b.answers ? `${count(b.in_rate)}/s in` : '–'}</span></a>`)}
+      ${busy.length < (network?.brokers.length ?? 0) && html`<p class="faint">${plural(network.brokers.length - busy.length, 'more broker')}${faulty.length > 30 ? `, ${count(faulty.length - 30)} with problems` : ' OK'}</p>`}</nav>
+    <main id="main" tabindex="-1"><${Fault} error=${stays}/><${Page} route=${route} network=${network} error=${error} brokers=${brokers}/></main>`;
 }
 
 /** The console, or the login where the broker wants one. */

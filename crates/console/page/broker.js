@@ -58,7 +58,7 @@ export function Broker({ name, network }) {
       <${Figure} label="Stored messages" value=${count(b.messages)} unit=${bytes(b.message_bytes)}/></div>
     <div class="cols wide"><div class="stack">${view !== false && html`<${Sites} at=${name}/><${Members} at=${name}/>`}<${Stores} brokers=${[name]}/>
         <${Panel} title="The last two minutes" tools=${html`<span class="state dim"><i class="stroke"></i>in</span><span class="state dim"><i class="stroke ink"></i>out</span><span class="grow"></span><span class="faint">messages per second</span>`}><${Minutes} b=${b}/></${Panel}>${view !== false && html`<${Day} path="/history" at=${name}/>`}<${Largest} at=${name}/></div>
-      <div class="stack"><${Alarms} alarms=${b.alarms} limit=${5}/><${Machine} b=${b}/>${view && html`<${Listeners} at=${name}/>`}
+      <div class="stack"><${Alarms} alarms=${b.alarms} omitted=${b.alarms_omitted} limit=${5}/><${Machine} b=${b}/>${view && html`<${Listeners} at=${name}/>`}
         <${Panel} title="Sent over links"><table><tbody>${b.links.map(l => { const bad = l.state !== 'running'; return html`<tr key=${l.name}><td><${State} state=${bad ? 'bad' : 'info'}><a href=${to.broker(l.to)}>${l.to}</a></${State}></td>
           <td class="num ${bad ? 'bad' : 'dim'}">${bad ? `${linkState({ state: l.state === 'stopped' ? 'stopped' : 'cut' })}, ${count(l.waits)} waiting` : `${count(l.rate)}/s`}</td><td class="num"><${Spark} samples=${l.samples} width=${52} height=${16} tone=${tone(bad && 'bad')}/></td></tr>`; })}</tbody></table>
           ${!b.links.length && html`<${Nothing}>No links.</${Nothing}>`}</${Panel}>

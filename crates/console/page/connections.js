@@ -40,8 +40,8 @@ export function Consumers({ at, kind, name, clients, total }) {
 }
 
 /** @param {string} at @param {EndCount} end */
-function destination(at, { topics, store, kind, named_object }) {
-  if (topics?.length) return line(topics.join(', '));
+function destination(at, { topics, topics_omitted: more, store, kind, named_object }) {
+  if (topics?.length) return line(topics.join(', ')) + (more ? `, and ${count(more)} more` : '');
   if (!store) return 'any address';
   return html`<a class="flow" href=${to.store(at, kind, store)}>${line(store)}</a>${named_object && `::${line(named_object)}`}`;
 }
@@ -74,13 +74,16 @@ export function Connection({ at, id }) {
     ['Destination', (end) => destination(at, end)],
     ...CONSUMER_COLUMNS,
   ];
+  const listed = client.links?.length ?? 0;
+  const part =
+    client.links_total > listed && html`<span class="faint">${listed} of ${count(client.links_total)}</span>`;
   const close = () => action.run(() => ask(path, { at, method: 'DELETE' }), '');
   return html`<${Head} title=${line(client.name)} sub=${client.why || `A client of ${at}.`}>
       ${manage && html`<${Sure} label="Close connection" question="Close this connection?" yes="Close" onYes=${close}/>`}</${Head}>
     <${Fault} error=${error}/>${action.said}
     <div class="stack"><${Panel} title="Connection">
         <dl>${Object.entries(facts).map(([name, value]) => html`<dt>${name}</dt><dd>${line(value)}</dd>`)}</dl></${Panel}>
-      <${Panel} title="Producers and consumers">
+      <${Panel} title="Producers and consumers" tools=${part}>
         <${Table} columns=${columns} rows=${client.links ?? []} id=${(/** @type {EndCount} */ end) => `${end.link} ${end.store}`}/>
         ${!client.links?.length && html`<${Nothing}>None.</${Nothing}>`}</${Panel}>
       <${Command} at=${at} text="postroad client show ${word(id)}"/></div>`;

@@ -1,5 +1,6 @@
 // Explain: where is a message, and who had it? Where does an address lead?
-import { ask, enc, query, segment, useLive } from './api.js';
+import { advice } from './advice.js';
+import { ask, enc, query, segment, useLive, useRights } from './api.js';
 import { clock, Command, count, Fault, Head, html, line, plural, State, to, word } from './parts.js';
 import { WayMap } from './map.js';
 import { Message } from './message.js';
@@ -14,8 +15,6 @@ const Step = ({ broker, time, colour = 'var(--flow)', children }) => html`<div c
   <time>${time && clock(time).replace(/:..:..$/, seconds => `${seconds}.${String(time % 1000).padStart(3, '0')}`)}</time><span class="rail">${broker ? STONE : dot(colour)}</span>
   <div class="said">${broker && html`<b>${line(broker)}</b> `}${children}</div></div>`;
 
-const PARTS = { broker: 'Broker', queue: 'Queue', xmitq: 'Transmission queue' };
-
 function leads({ error, result, at }) {
   if (error) return `The address can't be resolved: ${error.message}.`;
   if (result.place === 'remote') return `It resolves to ${result.name} at ${result.broker}.`;
@@ -23,13 +22,30 @@ function leads({ error, result, at }) {
   return `It resolves to the ${result.place} ${result.name} at ${at}.`;
 }
 
+/** The rules that say more than the result does: aliases, remote queues and the like. */
+const isDetour = ({ matched, why }) => matched && /^(alias|broker alias|remote queue|advertised|the topic object)/.test(why);
+
+/** One broker's part in the route of an address. */
+function did({ at, address, result, way = [] }) {
+  const from = way.length > 1 ? `from ${line(way.at(-2))}` : '', name = html`<code>${line(result?.name ?? address)}</code>`;
+  if (!result) return html`${from ? 'gets' : 'resolves'} ${name} ${from}`;
+  if (result.place === 'remote') return html`sends ${name} on to ${line(result.broker)}`;
+  if (result.place === 'created-by-use') return html`creates ${name} on first use`;
+  if (result.place === 'dynamic') return html`creates a temporary queue from ${name}`;
+  return html`${result.place} ${result.place === 'topic' ? name : html`<a class="flow" href=${to.store(at, result.place, result.name)}>${name}</a>`}${from && `, ${from}`}`;
+}
+
+const Receivers = ({ receivers }) => html`<table class="fates even"><tbody>${receivers.map(r => html`<tr>
+  <td><${State} state=${r.gets ? 'done' : 'no'}>${line(r.name)}</${State}></td><td>${line(r.why)}</td></tr>`)}</tbody></table>`;
+
 function ofAddress(stations) {
-  const last = stations.at(-1);
-  const steps = stations.map((s, i) => html`<${Step} broker=${s.at}>${i ? 'receives it as' : 'resolves'} <code>${line(s.address)}</code></${Step}>
-    ${s.steps.filter(step => step.matched).map(step => html`<${Step}>${PARTS[step.part] ?? step.part} <b>${line(step.name ?? '')}</b>: ${line(step.why)}</${Step}>`)}
-    ${s.notes.map(note => html`<${Step}>${line(note)}</${Step}>`)}`);
-  if (last.error) steps.push(html`<${Step} colour="var(--bad-mark)"><b>${line(last.error.message)}</b></${Step}>`);
-  return { title: leads(last), steps, ways: [stations.map(s => s.at)] };
+  const steps = stations.map(s => html`<${Step} broker=${s.at}>${did(s)}</${Step}>
+    ${s.steps?.filter(isDetour).map(step => html`<${Step}><b>${line(step.name)}</b>: ${line(step.why)}</${Step}>`)}
+    ${s.notes?.map(note => html`<${Step}>${capital(line(advice(note)))}</${Step}>`)}
+    ${s.receivers?.length > 0 && html`<${Step}><${Receivers} receivers=${s.receivers}/></${Step}>`}
+    ${s.receivers?.length === 0 && html`<${Step}>It has no receivers.</${Step}>`}
+    ${s.error && html`<${Step} colour="var(--bad-mark)"><b>${line(advice(s.error.message))}</b></${Step}>`}`);
+  return { title: advice(stations[0].summary ?? leads(stations[0])), steps, ways: stations.map(s => s.way ?? [s.at]) };
 }
 
 /** A reason, with the part of the filter that failed. */
@@ -70,7 +86,7 @@ function ofMessage(stations) {
     : end ? `At ${end.at}, ${end.text}.`
     : unsure.length ? 'The message was not found, but the search is incomplete.' : 'No broker has a record of this message.';
   const steps = having.map(s => html`<${Step} broker=${s.broker}>${way(s).length ? `received the message from ${line(way(s).join(' over '))}` : 'received the message from its sender'}</${Step}>${happened(s)}`);
-  return { title, place: last, ways: having.map(s => [...way(s), s.broker]), steps: [...steps, ...unsure.map(s => html`<${Step} colour="var(--bad-mark)">${line(s.text.split('\n').at(-1))}</${Step}>`)] };
+  return { title, place: last, ways: having.map(s => [...way(s), s.broker]), steps: [...steps, ...unsure.map(s => html`<${Step} colour="var(--bad-mark)">${line(advice(s.text.split('\n').at(-1)))}</${Step}>`)] };
 }
 
 const QUESTIONS = {
@@ -79,8 +95,8 @@ const QUESTIONS = {
     path: id => query('/explain/message', { id, trace: true }), answer: ofMessage,
   },
   address: {
-    chip: 'An address', label: 'Address', question: 'Resolve an address', hint: 'Enter the address as a client would, such as orders, orders@munich, queue://orders.',
-    path: address => query('/explain', { address, trace: true }), answer: ofAddress,
+    chip: 'An address', label: 'Address', question: 'Follow an address to its receivers', hint: 'Enter the address as a client would, such as orders, orders@munich, queue://orders.',
+    path: (address, trace) => query('/explain', { address, trace }), answer: ofAddress,
   },
 };
 
@@ -93,8 +109,10 @@ function Content({ place: { at, kind, name, event } }) {
 
 export function Explain({ what, wanted = '', network }) {
   const kind = what === 'address' ? what : 'message', { label, question, hint, path, answer } = QUESTIONS[kind];
-  const [typed, type] = useState(wanted), { data, error, again } = useLive(async () => wanted && ask(path(wanted)), wanted, 0);
-  const { title, steps, ways, place } = data ? answer([data, ...data.next]) : { title: question, steps: [] };
+  // A trace needs `view` for the whole broker. A team sees this broker's part.
+  const { view, manage } = useRights(), trace = view !== false, isKnown = manage !== undefined;
+  const [typed, type] = useState(wanted), { data, error, again } = useLive(async () => wanted && isKnown && ask(path(wanted, trace)), `${wanted} ${isKnown} ${trace}`, 0);
+  const { title, steps, ways, place } = data ? answer([data, ...data.next ?? []]) : { title: question, steps: [] };
   const go = event => { event.preventDefault(); if (typed === wanted) again(); else location.hash = `#/explain/${kind}/${enc(typed)}` };
   return html`<${Head} title=${line(title)} sub=${wanted && !data && !error ? 'Loading …' : hint}/>
     <form class="state explain" onSubmit=${go}>

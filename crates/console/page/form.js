@@ -1,4 +1,5 @@
 // Forms that are made from the schemas of `openapi.json`: a new setting of the broker appears here by itself.
+import { advice } from './advice.js';
 import { ask, query, Refused, segment, useLive } from './api.js';
 import { Sheet, typing, useRested } from './controls.js';
 import { Fault, Field, line, Mark, useAction } from './parts.js';
@@ -196,7 +197,7 @@ export const rows = (noun, keys) => (text, write, setting) => {
 
 /** @param {{warnings?: string[]}} props */
 export const Warnings = ({ warnings = [] }) =>
-  warnings.map((text) => html`<p class="what"><${Mark} state="warn"/><span>${line(text)}</span></p>`);
+  warnings.map((text) => html`<p class="what"><${Mark} state="warn"/><span>${line(advice(text))}</span></p>`);
 
 /**
  * PUT would replace a thing of that name, with all its settings.

@@ -33,31 +33,36 @@ function clear(p, q, fromTown, toTown) {
 
 const since = ms => { const s = Math.floor(ms / 1000); return s < 3600 ? `${Math.floor(s / 60)}:${String(s % 60).padStart(2, '0')}` : age(ms) };
 
+export const roundTrip = ({ round_trip_ms: ms }) => ms == null ? '–' : ms < 1 ? '< 1 ms' : `${count(ms)} ms`;
+/** The mark of a broker. One behind a silent broker may be well. */
+export const brokerState = b => b.activemq ? 'info' : b.answers ? b.state : b.behind ? 'unknown' : 'bad';
+
 function Link({ link, spots }) {
   const points = road(spots[link.a], spots[link.b]), parts = points.slice(1).map((q, i) => clear(points[i], q, i === 0, i === points.length - 2));
   const [p, q] = parts.sort((one, two) => length(two) - length(one))[0];
   const level = Math.abs(p.x - q.x) > Math.abs(p.y - q.y), x = (p.x + q.x) / 2, y = (p.y + q.y) / 2;
   const forward = level ? (q.x > p.x ? '→' : '←') : (q.y > p.y ? '↓' : '↑'), backward = { '→': '←', '←': '→', '↓': '↑', '↑': '↓' }[forward];
-  const cut = link.state !== 'running', d = path(points), names = `${link.a} – ${link.b}`;
+  const unknown = link.state === 'unknown', cut = link.state !== 'running' && !unknown, d = path(points), names = `${link.a} – ${link.b}`;
   const down = `${link.state === 'stopped' ? 'stopped' : 'down'} ${since(Date.now() - link.since)}`;
-  const [one, two] = cut ? [down, link.waits ? `${count(link.waits)} waiting` : ''] : [`${forward} ${count(link.there)}`, `${backward} ${count(link.back)}`];
+  const [one, two] = unknown ? ['unknown', ''] : cut ? [down, link.waits ? `${count(link.waits)} waiting` : ''] : [`${forward} ${count(link.there)}`, `${backward} ${count(link.back)}`];
+  const trip = link.state === 'running' && link.round_trip_ms != null && `round trip ${roundTrip(link)}`;
   const aside = x + (p.x === q.x ? 17 : 28);
   const tight = cut ? 'badly' : 'small';
   const text = level
     ? html`<text class="small halo" text-anchor="middle" x=${x} y=${y - 14}><tspan class=${tight}>${one}</tspan>${' '}<tspan ...${cut ? { x, dy: 36 } : { dx: 9 }}>${two}</tspan></text>`
     : html`<text class="${tight} halo" x=${aside} y=${y - 3}>${one}</text>${' '}<text class="small halo" x=${aside} y=${y + 13}>${two}</text>`;
-  return html`<a class="link ${cut ? 'cutroad' : link.detour ? 'detour' : ''}" href=${to.broker(link.a)} aria-label="Link ${names}: ${one}${two && ` ${two}`}">
+  return html`<a class="link ${unknown ? 'unknown' : cut ? 'cutroad' : link.detour ? 'detour' : ''}" href=${to.broker(link.a)} aria-label="Link ${names}: ${one}${two && ` ${two}`}${trip ? `, ${trip}` : ''}">
     <path class="kerb" d=${d}/><path class="bed" d=${d}/>
     ${cut ? link.waits > 0 && html`<${Still} d=${path(beside(points, 3.2))}/>`
       : [html`<${Lane} d=${path(beside(points, 3.2))} rate=${link.there} />`, html`<${Lane} d=${path(beside([...points].reverse(), 3.2))} rate=${link.back} />`]}
-    ${text}</a>`;
+    ${text}${trip && html`<text class="small halo" text-anchor=${level ? 'middle' : 'start'} x=${level ? x : aside} y=${y + (level ? 22 : 29)}>${trip}</text>`}</a>`;
 }
 
 const short = name => { const text = line(name); return text.length > 13 ? `${text.slice(0, 12)}…` : text };
 
 function Town({ broker: b, at, here }) {
-  const state = b.activemq ? 'info' : b.answers ? b.state : 'bad', tint = state === 'info' ? 'var(--ink2)' : `var(--${state})`;
-  const says = b.activemq ? 'ActiveMQ, at least once' : !b.answers ? 'not responding' : state !== 'info' && b.waits ? `${count(b.waits)} waiting, ${age(b.oldest_ms)}` : `${count(b.in_rate)}/s in, ${count(b.out_rate)}/s out`;
+  const state = brokerState(b), tint = state === 'info' || state === 'unknown' ? 'var(--ink2)' : `var(--${state})`;
+  const says = b.activemq ? 'ActiveMQ, at least once' : b.behind ? `unknown, behind ${short(b.behind)}` : !b.answers ? 'not responding' : state !== 'info' && b.waits ? `${count(b.waits)} waiting, ${age(b.oldest_ms)}` : `${count(b.in_rate)}/s in, ${count(b.out_rate)}/s out`;
   return html`<a class="town ${here ? 'here' : ''}" href=${to.broker(b.name)}>
     <g transform="translate(${at.x - 82} ${at.y - 28})"><rect width="164" height="56" rx="7"/>
     <${Mark} state=${state} x="11" y="12"/><text class="name" x="29" y="22">${short(b.name)}</text>
@@ -66,7 +71,7 @@ function Town({ broker: b, at, here }) {
 }
 
 function Dot({ broker: b, at, here }) {
-  const state = b.activemq ? 'info' : b.answers ? b.state : 'bad';
+  const state = brokerState(b);
   return html`<a class="town ${here ? 'here' : ''}" href=${to.broker(b.name)}>
     <g transform="translate(${at.x} ${at.y})"><${Mark} state=${state} x="-6" y="-6"/><text class="small halo" text-anchor="middle" y="20">${short(b.name)}</text></g></a>`;
 }
@@ -102,7 +107,7 @@ export function WayMap({ network, ways }) {
 
 export function NetworkMap({ network }) {
   const { width, height, dots, spots, brokers, links } = layout(network);
-  const kinds = [['flow', 'messages', true], ['detour', 'detour', links.some(l => l.detour)], ['still', 'waiting', links.some(l => l.state !== 'running')]];
+  const kinds = [['flow', 'messages', true], ['detour', 'detour', links.some(l => l.detour)], ['still', 'waiting', links.some(l => l.state === 'cut' || l.state === 'stopped')]];
   return html`<div class="map"><svg viewBox="0 0 ${width} ${height}" role="group" aria-label="Network map. The table below has the same information.">
     ${dots ? links.map(l => html`<path class="thin ${l.state}" d=${path([spots[l.a], spots[l.b]])}/>`) : links.map(link => html`<${Link} key=${`${link.a} ${link.b}`} link=${link} spots=${spots}/>`)}
     ${brokers.map(b => html`<${b.folded ? Branches : dots ? Dot : Town} key=${b.name} dots=${dots} broker=${b} at=${spots[b.name]} here=${b.name === network.name}/>`)}</svg>

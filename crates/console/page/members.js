@@ -1,5 +1,6 @@
 // The machines of a cluster: who leads, and who lacks something.
 import { post, usePath, useRights } from './api.js';
+import { useState } from './preact.js';
 import { age, bytes, html, Panel, plural, State, Sure, useAction } from './parts.js';
 
 const ROLES = { leader: '(leader)', voter: '(follower)', copy: '(replica)' };
@@ -35,15 +36,16 @@ function Figures({ health }) {
 /** Shows nothing for a broker that is no cluster. */
 export function Members({ at }) {
   const { data, again } = usePath('/members', at);
-  const { run, said, busy } = useAction(again), { manage } = useRights(at);
+  const { run, said, busy } = useAction(again), { manage } = useRights(at), [wanted, want] = useState(null);
+  if (wanted != null && data?.items.some(m => m.member === wanted && m.role === 'leader')) want(null);
   if (!data?.items.length) return null;
   const voters = data.items.filter(m => m.role !== 'copy');
   const spare = voters.filter(m => m.reached && !TROUBLES[m.health?.state]).length - Math.floor(voters.length / 2) - 1;
-  const lead = m => run(() => post(`/members/${m.member}/lead`, {}, at), `Member ${m.member} is becoming the leader.`);
+  const lead = m => run(() => post(`/members/${m.member}/lead`, {}, at).then(() => want(m.member)), '');
   return html`<${Panel} title="Members" tools=${html`<span class="grow"></span><span class=${spare > 0 ? 'faint' : 'warn'}>${spare > 0 ? `tolerates ${plural(spare, 'member failure')}` : 'no failure tolerance'}</span>`}>
     <table><thead><tr><th>Member</th><th>Address</th><th>Version</th><th>Log</th><th class="num">Disk free</th><th class="num">Sync</th><th class="num">Memory</th><th class="num">Hand over</th></tr></thead><tbody>
     ${data.items.map(m => html`<tr key=${m.member}><td><span class="state"><${Dot} m=${m}/><span>Member ${m.member} ${ROLES[m.role]}</span></span></td>
       <td class="dim">${m.address}</td><td class="dim">${m.version ?? '–'}</td><td><${Progress} m=${m}/></td><${Figures} health=${m.health}/>
       <td class="num">${manage && m.role === 'voter' && m.reached && html`<${Sure} quiet label="Make leader" question="All clients will have to reconnect." yes="Hand over" disabled=${busy} onYes=${() => lead(m)}/>`}</td></tr>`)}
-    </tbody></table>${said}</${Panel}>`;
+    </tbody></table>${said}${data.items.some(m => m.member === wanted && m.role === 'voter' && m.reached) && html`<p class="nothing" role="status">Member ${wanted} is becoming the leader.</p>`}</${Panel}>`;
 }

@@ -2,18 +2,26 @@
 import { ask, askAll, post, query, segment, useLive, usePath, useRights } from './api.js';
 import { age, clock, Command, count, Fault, Field, Head, html, line, Mark, Nothing, Panel, plain, plural, Spark, State, Sure, to, tone, useAction } from './parts.js';
 import { Disconnects } from './connections.js';
-import { BrokerChoice, inOrder, Search, Table, useParameter } from './controls.js';
+import { BrokerChoice, Search, Table, usePages, useParameter } from './controls.js';
 import { save } from './message.js';
-import { Stores } from './stores.js';
+import { merged, Stores } from './stores.js';
 import { useEffect, useState } from './preact.js';
 
 /** Whose are the messages in delivery? */
 export function ClientTable({ brokers, wanted = '', limit = 50 }) {
   const [sort, setSort] = useParameter('clients');
-  const path = query('/clients', { sort: sort || '-held_ms', limit, match: wanted });
-  const { data, error, again } = useLive(() => askAll(brokers, path), `${brokers} ${path}`), action = useAction(again), { manage } = useRights();
-  const clients = (data?.found ?? []).flatMap(({ at, items }) => items.map(item => ({ at, ...item }))), rank = { bad: 2, warn: 1, info: 0 };
-  clients.sort(sort ? inOrder(sort) : (a, b) => rank[b.state] - rank[a.state] || b.held_ms - a.held_ms || b.rate - a.rate);
+  const order = sort || '-held_ms', quoted = `'${wanted.replaceAll("'", "''")}'`, isExact = wanted && `(name = ${quoted} OR id = ${quoted})`;
+  // A short name is also a part of many addresses, so the client that has it stands first.
+  const look = async before => {
+    const [{ found, missing }, exact] = await Promise.all([
+      askAll(brokers, at => query('/clients', { sort: order, limit, match: wanted, filter: isExact && `NOT ${isExact}`, after: before?.[at] })),
+      isExact && !before && askAll(brokers, query('/clients', { filter: isExact }))]);
+    const page = merged(found, order, limit, before ?? {}), first = exact ? exact.found.flatMap(({ at, items }) => items.map(item => ({ at, ...item }))) : [];
+    first.sort((a, b) => (b.name === wanted) - (a.name === wanted));
+    return { ...page, items: [...first, ...page.items], missing };
+  };
+  const { data, error, again, pager } = usePages(look, `${brokers} ${order} ${wanted}`), action = useAction(again), { manage } = useRights();
+  const clients = data?.items ?? [];
   const close = c => action.run(() => ask(`/clients/${c.id}`, { at: c.at, method: 'DELETE' }), `Closed the connection of ${c.name}. Its unacknowledged messages will be redelivered.`);
   const columns = [
     ['Client', c => html`<a href=${to.client(c.at, c.id)}><b>${line(c.name)}</b></a>`, 'short', 'name'],
@@ -28,9 +36,9 @@ export function ClientTable({ brokers, wanted = '', limit = 50 }) {
     ['Warning', c => c.why && html`<${State} state=${c.state}>${c.why}</${State}>`, 'why wraps'],
     ['', c => manage && html`<${Sure} label="Close" quiet question="Close this connection?" yes="Close" onYes=${() => close(c)}/>`, 'num'],
   ];
-  return html`<section class="panel">${action.said}<${Fault} error=${error}/>
-    <${Table} columns=${columns} rows=${clients.slice(0, 200)} id=${c => `${c.at} ${c.id}`} sort=${sort} onSort=${setSort}/>
-    ${data && !clients.length && html`<${Nothing}>${wanted ? `No clients match '${wanted}'.` : 'No client is connected.'}</${Nothing}>`}</section>`;
+  return html`<section class="panel">${action.said}<${Fault} error=${error}/>${data?.missing.map(({ at, why }) => html`<${Nothing}>The clients of ${at} are not listed: ${why.message}</${Nothing}>`)}
+    <${Table} columns=${columns} rows=${clients} id=${c => `${c.at} ${c.id}`} sort=${sort} onSort=${setSort}/>
+    ${data && !clients.length && html`<${Nothing}>${wanted ? `No clients match '${wanted}'.` : 'No client is connected.'}</${Nothing}>`}${pager}</section>`;
 }
 
 export function Clients({ brokers, network }) {
@@ -45,11 +53,12 @@ export function Clients({ brokers, network }) {
 
 /** Who did what? */
 export function Activity({ brokers }) {
-  const { data, error } = useLive(() => askAll(brokers, '/activity?limit=200'), `${brokers}`);
-  const notices = (data?.found ?? []).flatMap(page => page.items).sort((a, b) => b.time - a.time).slice(0, 200);
+  const [limit, setLimit] = useState(200), { data, error } = useLive(() => askAll(brokers, `/activity?limit=${Math.min(limit + 1, 1000)}`), `${brokers} ${limit}`);
+  const all = (data?.found ?? []).flatMap(page => page.items).sort((a, b) => b.time - a.time), notices = all.slice(0, limit);
   return html`<${Head} title="Recent activity" sub="Each broker keeps its last 1,000 entries. Older ones are in its log."/><${Fault} error=${error}/>
     <section class="panel"><table class="activity"><thead><tr><th>Time</th><th>Broker</th><th>User</th><th>Event</th></tr></thead><tbody>${notices.map(n => html`<tr><td class="faint">${clock(n.time)}</td><td>${n.broker}</td><td>${n.by ? line(n.by) : html`<span class="faint">system</span>`}</td>
-      <td>${n.severity === 'info' ? line(n.text) : html`<${State} state=${n.severity}>${line(n.text)}</${State}>`}</td></tr>`)}</tbody></table>${data && !notices.length && html`<${Nothing}>No activity yet.</${Nothing}>`}</section>`;
+      <td>${n.severity === 'info' ? line(n.text) : html`<${State} state=${n.severity}>${line(n.text)}</${State}>`}</td></tr>`)}</tbody></table>${data && !notices.length && html`<${Nothing}>No activity yet.</${Nothing}>`}
+      ${all.length > limit && html`<div class="pager lined"><span class="faint grow">The latest ${count(limit)} entries</span><button type="button" class="btn" onClick=${() => setLimit(limit + 200)}>Show older ones</button></div>`}</section>`;
 }
 
 const PLURALS = { queue: 'queues', channel: 'channels', join: 'joins', link: 'links', bridge: 'bridges', alias: 'aliases', remote: 'remotes', 'broker-alias': 'broker-aliases' };
@@ -71,7 +80,7 @@ export function Configuration({ at, brokers }) {
       ${items.map(d => html`<tr key=${`${d.noun} ${d.name} ${d.setting}`}><td><b>${d.noun} ${line(d.name)}</b><br/><code class="dim">${d.setting ?? 'entire definition'}</code></td><td><code>${written(d.file)}</code>${d.line && html`<br/><span class="faint">line ${d.line}</span>`}</td><td><code><mark>${d.setting ? written(d.runs) : d.runs}</mark></code></td>
         <td class="num">${manage && d.setting && PLURALS[d.noun] && html`<button type="button" class="btn" disabled=${action.busy} onClick=${() => restore(d)}>Use the file's value</button>`}</td></tr>`)}</tbody></table></section>`}
     ${others.length > 0 && html`<${Panel} title="Other settings">${others.map(text => html`<div class="ask"><${Mark} state="warn"/><div>${line(text)}</div></div>`)}</${Panel}>`}
-    ${refused.length > 0 && html`<${Panel} title="Not applied">${refused.map(r => html`<div class="ask"><${Mark} state="bad"/><div><b>${r.noun} ${line(r.name)}</b>${r.line > 0 && html`<time>line ${r.line}</time>`}</div><p>${r.message}</p></div>`)}</${Panel}>`}
+    ${refused.length > 0 && html`<${Panel} title="Not applied">${refused.map(r => html`<div class="ask"><${Mark} state="bad"/><div><b>${r.noun} ${line(r.name)}</b>${r.line > 0 && html`<time>line ${r.line}</time>`}</div><p>${r.message.replace('confirm with --discard', "run 'postroad config reload --discard'")}</p></div>`)}</${Panel}>`}
     ${items.some(d => d.setting) && html`<${Panel} title="To keep these changes, update the file"><pre class="diff">${items.filter(d => d.setting).map(d => html`<span># ${d.noun} ${line(d.name)}${d.line ? `, line ${d.line}` : ''}</span>
       ${[['minus', '-', d.file], ['plus', '+', d.runs]].map(([kind, sign, value]) => value != null && html`<span class=${kind}>${sign} ${d.setting} = ${JSON.stringify(value)}</span>`)}`)}</pre>
       <p class="nothing lined"><code>postroad config save</code> at ${at} updates the file and preserves its comments.</p></${Panel}>`}

@@ -46,6 +46,7 @@ const SHAPES = {
   warn: ['warning', html`<path d="M6 .8 11.6 11H.4z" fill="var(--warn-mark)"/>`],
   done: ['yes', html`<path d="M1.5 6.5 4.8 9.6 10.5 2.8" fill="none" stroke="var(--flow)" stroke-width="1.9"/>`],
   no: ['no', html`<path d="M2 6h8" stroke="var(--ink3)" stroke-width="1.9"/>`],
+  unknown: ['unknown', html`<circle cx="6" cy="6" r="4" fill="none" stroke="var(--ink3)" stroke-width="1.5" stroke-dasharray="2 2"/>`],
   info: ['OK', html`<circle cx="6" cy="6" r="3" fill="var(--flow)"/>`],
 };
 /** What state a thing is in: by shape as well as by colour. */

@@ -1,6 +1,7 @@
 // Policies: settings for all queues, channels or subscriptions whose names match a pattern.
-import { BrokerChoice, Chips } from './controls.js';
-import { Head, line } from './parts.js';
+import { ask, query, segment } from './api.js';
+import { BrokerChoice, Chips, Plain, Sheet, Table, usePages } from './controls.js';
+import { count, Fault, Head, line, Nothing, to } from './parts.js';
 import { html, useState } from './preact.js';
 import { shown, Things } from './things.js';
 
@@ -49,14 +50,46 @@ const COLUMNS = [
   ['Settings', (policy) => shown(settings(policy)), 'wraps'],
 ];
 
+/** @typedef {import('./openapi.js').PolicyEffect} Effect */
+
+/** @param {{at: string, policy: Record<string, unknown>, onClose: () => void}} props */
+function Destinations({ at, policy, onClose }) {
+  const path = /** @type {const} */ (`/policies/${segment(String(policy.name))}/destinations`);
+  const { data, error, pager } = usePages((after = '') => ask(query(path, { limit: 50, after }), { at }), path, 10_000);
+  const target = targetOf(policy);
+  /** @param {Effect} effect */
+  const name = ({ name }) =>
+    target === 'topic' ? line(name) : html`<a class="flow" href=${to.store(at, target, name)}>${line(name)}</a>`;
+  /** @param {Effect} effect */
+  const overrides = ({ overridden }) =>
+    shown(Object.entries(overridden).map(([key, source]) => `${key} (${source === 'own' ? 'its own' : source})`));
+  /** @type {import('./controls.js').Column<Effect>[]} */
+  const columns = [
+    ['Name', name],
+    ['From this policy', (effect) => shown(effect.applied), 'wraps'],
+    ['Overridden', overrides, 'wraps'],
+  ];
+  const title = `Destinations of ${line(policy.name)}${data ? `: ${count(data.total)}` : ''}`;
+  return html`<${Sheet} title=${title} onClose=${onClose} onSubmit=${onClose}><${Fault} error=${error}/>
+    <${Table} columns=${columns} rows=${data?.items ?? []} id=${(/** @type {Effect} */ effect) => effect.name}/>
+    ${data?.items.length === 0 && html`<${Nothing}>Nothing matches its pattern yet.</${Nothing}>`}${pager}</${Sheet}>`;
+}
+
 const TARGETS = { queue: 'Queues', channel: 'Channels', topic: 'Subscriptions' };
 
 /** @param {import('./things.js').Place} props */
 export function Policies({ at, brokers }) {
   const [target, setTarget] = useState('queue');
+  const [open, setOpen] = useState(/** @type {Record<string, unknown> | undefined} */ (undefined));
+  /** @type {typeof COLUMNS} */
+  const columns = [
+    ...COLUMNS,
+    ['Affects', (policy) => html`<${Plain} label="Destinations" onClick=${() => setOpen(policy)}/>`],
+  ];
   return html`<${Head} title="Policies of ${at}" sub="A destination's own setting takes precedence, then the most specific policy, then the defaults.">
       <${BrokerChoice} page="policies" at=${at} brokers=${brokers}/></${Head}>
+    ${open && html`<${Destinations} key=${open.name} at=${at} policy=${open} onClose=${() => setOpen(undefined)}/>`}
     <div class="stack"><${Chips} label="New policies apply to" choices=${TARGETS} value=${target} onChange=${setTarget}/>
       <${Things} key=${target} kind=${KINDS[target]} kindOf=${(/** @type {Record<string, unknown>} */ policy) => KINDS[targetOf(policy)]}
-        at=${at} title="Policies" empty="None defined." columns=${COLUMNS}/></div>`;
+        at=${at} title="Policies" empty="None defined." columns=${columns}/></div>`;
 }

@@ -1,7 +1,7 @@
 // The data centres of a cluster: which one is active, and how far the standby lags.
 import { post, segment, usePath, useRights } from './api.js';
 import { age, Panel, State, Sure, useAction } from './parts.js';
-import { html } from './preact.js';
+import { html, useState } from './preact.js';
 
 /** @import { SiteView } from './openapi.js' */
 
@@ -37,10 +37,13 @@ export function Sites({ at }) {
   const { data, again } = usePath('/sites', at);
   const { run, said, busy } = useAction(again);
   const { manage } = useRights(at);
+  const [wanted, want] = useState('');
+  const isSwitching = data?.items.some((site) => site.name === wanted && site.role === 'standby');
+  if (wanted && !isSwitching) want('');
   if (!data?.items.length) return null;
   /** @param {SiteView} site */
   const activate = (site) =>
-    run(() => post(`/sites/${segment(site.name)}/switch`, {}, at), `Site ${site.name} is becoming the active site.`);
+    run(() => post(`/sites/${segment(site.name)}/switch`, {}, at).then(() => want(site.name)), '');
   /** @param {SiteView} site */
   const row = (site) => html`<tr key=${site.name}><td>${site.name}</td><td>${site.role}</td>
     <td>${site.reached} of ${site.members.length}</td><td>${lag(site)}</td><td>${replication(site)}</td>
@@ -50,5 +53,6 @@ export function Sites({ at }) {
       html`<${Sure} quiet label="Make active" question="All clients will have to reconnect." yes="Switch" disabled=${busy} onYes=${() => activate(site)}/>`
     }</td></tr>`;
   return html`<${Panel} title="Sites"><table><thead><tr><th>Site</th><th>Role</th><th>Reachable members</th><th>Lag</th>
-    <th>Replication</th><th class="num">Switch</th></tr></thead><tbody>${data.items.map(row)}</tbody></table>${said}</${Panel}>`;
+    <th>Replication</th><th class="num">Switch</th></tr></thead><tbody>${data.items.map(row)}</tbody></table>${said}
+    ${isSwitching && html`<p class="nothing" role="status">Site ${wanted} is becoming the active site.</p>`}</${Panel}>`;
 }

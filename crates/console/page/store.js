@@ -10,17 +10,18 @@ import { SubscriptionList } from './subscribers.js';
 
 /** Those at the top of a list, and one for all others. */
 const top = (items, most, rest) => items.length <= most ? items : [...items.slice(0, most - 1), rest(items.slice(most - 1))];
-const others = clients => ({ name: `${clients.length} more clients`, rate: clients.reduce((sum, c) => sum + c.rate, 0), says: '', href: '#/clients' });
+const rest = (noun, isCut) => items => ({ name: `${isCut ? 'over ' : ''}${items.length} more ${noun}`, rate: items.reduce((sum, it) => sum + it.rate, 0), says: '', href: `#/${noun}` });
 
 /** Where messages come from and who takes them, as roads into the store and out of it. */
-function Way({ store, clients, joins, at }) {
+function Way({ store, clients, isCut, joins, at }) {
+  const others = rest('clients', isCut);
   const sends = clients.filter(c => c.links.some(l => !l.takes && l.store === store.name)), takes = clients.filter(c => c.links.some(l => l.takes && l.store === store.name));
   // A client with links elsewhere has no rate of its own for this store.
   const rated = (c, verb) => c.links.length === 1 ? `${count(c.rate)}/s` : `${verb}, among others`, here = `${store.name}@${at}`;
   const into = [...joins.filter(j => j.destination === (j.at === at ? store.name : here)).map(j => ({ name: `join ${j.source} → ${store.name}`, rate: j.rate, says: `${j.at === at ? '' : `from ${j.at}, `}${count(j.rate)}/s`, still: j.state !== 'running', href: '#/joins' })),
     ...top(sends.map(c => ({ name: c.name, rate: c.rate, says: `client, ${rated(c, 'sends')}`, href: '#/clients' })), 3, others)];
   const out = [...top(takes.map(c => ({ name: c.name, rate: c.rate, still: c.state !== 'info', says: c.held_ms > 10000 ? `${count(c.holds)} unacked for ${age(c.held_ms)}` : `${count(c.holds)} unacked, ${rated(c, 'receives')}`, href: '#/clients' })), 4, others),
-    ...joins.filter(j => j.at === at && j.source === store.name).slice(0, 3).map(j => ({ name: `join to ${j.destination}`, rate: j.rate, says: j.state === 'running' ? `${count(j.rate)}/s` : `${j.state}, ${plural(j.lag_events, 'event')} behind`, still: j.state !== 'running', href: '#/joins' }))];
+    ...top(joins.filter(j => j.at === at && j.source === store.name).map(j => ({ name: `join to ${j.destination}`, rate: j.rate, says: j.state === 'running' ? `${count(j.rate)}/s` : `${j.state}, ${plural(j.lag_events, 'event')} behind`, still: j.state !== 'running', href: '#/joins' })), 4, rest('joins'))];
   if (!into.length) into.push(store.in_rate ? { name: 'recent traffic', says: `${count(store.in_rate)}/s in`, rate: store.in_rate } : { name: 'no producers', says: 'at the moment' });
   if (!out.length) out.push({ name: store.kind === 'queue' ? 'no consumers' : 'no readers', says: 'at the moment', still: store.kind === 'queue' && store.waits > 0 });
   const height = Math.max(148, 40 + 44 * Math.max(into.length, out.length)), middle = height / 2, y = (i, n) => middle + (i - (n - 1) / 2) * 44;
@@ -51,7 +52,7 @@ function headline(s, joins) {
 
 export function Store({ at, kind, name, brokers }) {
   const path = `/stores/${kind}/${segment(name)}`, { data: store, error, again } = usePath(path, at);
-  const clients = usePath(`/clients?limit=50&store=${enc(name)}`, at).data?.items ?? [];
+  const { items: clients = [], next } = usePath(`/clients?limit=50&store=${enc(name)}`, at).data ?? {};
   const joins = useLive(() => askAll(brokers, '/joins?limit=10000'), `${brokers} joins`).data?.found.flatMap(({ at, items }) => items.map(join => ({ at, ...join }))) ?? [];
   const place = { at, kind, name }, { manage, browse } = useRights(at, kind, name), { buttons, form } = useManagement(place, store, again);
   if (!store) return html`<${Head} title=${line(name)} sub=${error ? '' : 'Loading …'}/><${Fault} error=${error}/>`;
@@ -59,7 +60,7 @@ export function Store({ at, kind, name, brokers }) {
   return html`<${Head} title=${headline(store, joins.filter(j => j.at === at && j.source === name).length)} sub=${html`<b>${line(name)}</b>, a ${kind} at <a href=${to.broker(at)}>${at}</a>.${oldest}`}>
       ${manage && !store.transmission && buttons}</${Head}>
     <${Fault} error=${error}/>${form}
-    <${Way} store=${store} clients=${clients} joins=${joins} at=${at}/>
+    <${Way} store=${store} clients=${clients} isCut=${Boolean(next)} joins=${joins} at=${at}/>
     <${Consumers} ...${place} clients=${clients} total=${store.consumers}/>
     ${kind === 'channel' && html`<${SubscriptionList} at=${at} channel=${name}/>`}
     ${browse && store.scheduled > 0 && html`<${Scheduled} store=${place} total=${store.scheduled} manage=${manage}/>`}

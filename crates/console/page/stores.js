@@ -55,7 +55,7 @@ export const KINDS = {
  * One page out of the sorted lists of several brokers. `next` says how many each has given so far.
  * @param {List[]} lists @param {string} sort @param {number} limit @param {Record<string, number>} before
  */
-function merged(lists, sort, limit, before) {
+export function merged(lists, sort, limit, before) {
   const compare = inOrder(sort);
   const taken = { ...before };
   const items = [];
@@ -241,8 +241,9 @@ export function StoreChoice({ label, brokers, kind, value, onChange }) {
   const keys = new Set([...(value ? [value] : []), ...(data?.items.map(storeKey) ?? [])]);
   /** @param {string} key */
   const option = (key) => {
-    const [at, , name] = JSON.parse(key);
-    return html`<option key=${key} value=${key} selected=${key === value}>${line(name)} at ${at}</option>`;
+    const [at, own, name] = JSON.parse(key);
+    const hasTwin = keys.has(storeKey({ at, name, kind: own === 'queue' ? 'channel' : 'queue' }));
+    return html`<option key=${key} value=${key} selected=${key === value}>${line(name)}${hasTwin && ` (${own})`} at ${at}</option>`;
   };
   return html`<div class="choice">
     <${Field} label=${label}><select onChange=${typing(onChange)}><option value="" selected=${!value}>…</option>${[...keys].map(option)}</select></${Field}>

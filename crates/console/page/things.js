@@ -1,7 +1,9 @@
 // Links, users and rights: lists of definitions, each with its form.
+import { advice } from './advice.js';
 import { ask, post, query, segment, session, useRights } from './api.js';
 import { BrokerChoice, Plain, Sheet, Table, typing, usePages } from './controls.js';
 import { SettingsForm, ticks, useDiscard, Warnings, words } from './form.js';
+import { roundTrip } from './map.js';
 import {
   bytes,
   Command,
@@ -90,9 +92,12 @@ export const column = (heading, member) => [heading, (thing) => shown(thing[memb
  */
 export const switches = (kind, at) => (thing, run) => {
   const turn = (/** @type {string} */ verb) => () => post(`${kind.path}/${segment(thing.name)}/${verb}`, {}, at);
-  return thing.state === 'stopped'
-    ? html`<${Plain} label="Start" onClick=${() => run(turn('start'), 'Started.')}/>`
-    : html`<${Sure} quiet label="Stop" question="Stop this ${kind.noun}?" yes="Stop" onYes=${() => run(turn('stop'), 'Stopped. Messages remain queued.')}/>`;
+  /** @param {string} label @param {string} done */
+  const start = (label, done) => html`<${Plain} label=${label} onClick=${() => run(turn('start'), done)}/>`;
+  if (thing.state === 'stopped') return start('Start', 'Started.');
+  const isWarned = 'session_warning' in thing ? thing.session_warning : thing.warning;
+  const again = isWarned ? start('Clear warning', 'Cleared.') : thing.state === 'retrying' && start('Retry now', '');
+  return html`${again}<${Sure} quiet label="Stop" question="Stop this ${kind.noun}?" yes="Stop" onYes=${() => run(turn('stop'), 'Stopped. Messages remain queued.')}/>`;
 };
 
 /** @type {Kind} */
@@ -135,7 +140,7 @@ function Invite({ at, onClose }) {
     <div class="sheet lined">${action.said}
       ${
         made &&
-        html`<p>Accept this invitation in the console of ${line(made.broker)} before ${clock(made.until)}. It works once: keep it secret until then. ${line(made.may)}.</p>
+        html`<p>Accept this invitation in the console of ${line(made.broker)} before ${clock(made.until)}. It works once: keep it secret until then. ${line(advice(made.may))}.</p>
           <${Command} text=${made.invitation}/><${Warnings} warnings=${made.warnings}/>`
       }
       <div class="buttons"><button class="btn main" disabled=${action.busy}>Create invitation</button></div></div>
@@ -158,11 +163,11 @@ function Accept({ at, onClose }) {
   </${Sheet}>`;
 }
 
-/** The measured rate, round trip and window of a link. @param {Link} link @returns {string} */
-function lineOf({ transport: measured }) {
-  if (!measured) return '';
-  const roundTrip = measured.round_trip_ms === null ? '' : `${count(measured.round_trip_ms)} ms, `;
-  return `${measured.is_full ? 'full at ' : ''}${bytes(measured.bytes_per_second)}/s, ${roundTrip}window ${bytes(measured.window_bytes)}`;
+/** The measured rate of a link. Only a full line shows its limit. @param {Link} link @returns {string} */
+function capacityOf({ transport: measured }) {
+  if (!measured) return '–';
+  const rate = `${bytes(measured.bytes_per_second)}/s`;
+  return measured.is_full ? `full at ${rate}` : `at least ${rate}`;
 }
 
 /** The bytes of a link's current connection. @param {Link} link @returns {string} */
@@ -182,9 +187,11 @@ export function Links({ at, brokers }) {
     column('Address', 'address'),
     ['Waiting', (link) => count(link.waiting), 'num'],
     ['Forwarded', (link) => count(link.forwarded_total), 'num'],
-    ['Line', lineOf],
+    ['Round trip', (link) => roundTrip(link.transport ?? { round_trip_ms: null }), 'num'],
+    ['Capacity', capacityOf, 'num'],
+    ['Window', (link) => (link.transport ? bytes(link.transport.window_bytes) : '–'), 'num'],
     ['Traffic', trafficOf],
-    ['Reason', (link) => shown(link.reason || link.warning)],
+    ['Reason', (link) => shown(advice(link.reason || link.warning)), 'wraps'],
   ];
   return html`<${Head} title="Links of ${at}" sub="To create a link and its credentials, create an invitation on one broker and accept it on the other.">
       <${BrokerChoice} page="links" at=${at} brokers=${brokers}/>

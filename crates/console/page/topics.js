@@ -33,6 +33,7 @@ function Receivers({ at, topic, onClose }) {
   const id = (/** @type {MatchView} */ match) => `${match.subscription} ${match.filter}`;
   return html`<${Sheet} title="Subscribers of ${line(topic)}" onClose=${onClose} onSubmit=${onClose}>
     <${Fault} error=${error}/><${Table} columns=${RECEIVER_COLUMNS} rows=${data?.items ?? []} id=${id}/>
+    ${data && (data.total ?? 0) > data.items.length && html`<${Nothing}>${count(data.items.length)} of ${count(data.total)}</${Nothing}>`}
     ${data?.items.length === 0 && html`<${Nothing}>No subscribers.</${Nothing}>`}</${Sheet}>`;
 }
 
@@ -84,6 +85,7 @@ function LiveTopics({ at, filter }) {
     ${shown && html`<${shown.form} key=${shown.topic} at=${at} topic=${shown.topic} onClose=${() => show(undefined)}/>`}
     <${Panel} title="Topics in use" tools=${tools}><${Fault} error=${error}/>
       <${Table} columns=${columns} rows=${rows ?? []} id=${(/** @type {TopicView} */ t) => t.topic}/>
+      ${data && rows && rows.length < data.items.length && html`<${Nothing}>The ${rows.length} busiest of ${count(data.items.length)}</${Nothing}>`}
       ${data?.items.length === 0 && !pager && html`<${Nothing}>No topics are in use. Enter a topic to see the wildcard subscriptions that match it.</${Nothing}>`}${pager}
     </${Panel}></div>`;
 }

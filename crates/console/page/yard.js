@@ -23,11 +23,11 @@ export function yard(stores, joins, brokers, around) {
   const near = key => !around || JSON.parse(key)[2].toLowerCase().includes(around.toLowerCase());
   const linked = new Set(joins.flatMap(j => [j.from, j.to])), wanted = new Set(joins.filter(j => near(j.from) || near(j.to)).flatMap(j => [j.from, j.to])), rows = {};
   return brokers.map(at => {
-    const shown = stores.filter(s => s.at === at && (near(id(s)) || wanted.has(id(s)))).sort((a, b) => linked.has(id(b)) - linked.has(id(a)) || b.in_rate - a.in_rate || (b.kind === 'channel') - (a.kind === 'channel') || (a.name < b.name ? -1 : 1)).slice(0, 6);
+    const all = stores.filter(s => s.at === at && (near(id(s)) || wanted.has(id(s)))), shown = all.sort((a, b) => linked.has(id(b)) - linked.has(id(a)) || b.in_rate - a.in_rate || (b.kind === 'channel') - (a.kind === 'channel') || (a.name < b.name ? -1 : 1)).slice(0, 6);
     const level = s => { const known = joins.flatMap(j => j.to === id(s) && j.from in rows ? [rows[j.from]] : j.from === id(s) && j.to in rows ? [rows[j.to]] : []); return known.length ? known.reduce((a, b) => a + b) / known.length : linked.has(id(s)) ? 2.5 : 9 };
     const sorted = shown.map(s => [level(s), s]).sort(([a, s], [b, t]) => a - b || (t.kind === 'channel') - (s.kind === 'channel')).map(([, s]) => s);
     sorted.forEach((s, row) => { rows[id(s)] = row });
-    return { at, stores: sorted };
+    return { at, stores: sorted, isCut: all.length > shown.length };
   }).filter(column => column.stores.length);
 }
 
@@ -63,7 +63,7 @@ export function Yard({ columns, joins, draft, chosen, onDraw, onPick }) {
   const shown = joins.filter(j => spots[j.from] && spots[j.to]);
   return html`<div class="map"><svg id="yard" ref=${svg} viewBox="0 0 ${width} ${height}" role="group" aria-label="Diagram of stores and joins. The form and the table have the same information." onPointerDown=${press} onPointerMove=${move} onPointerUp=${release}>
     <marker id="tip" markerUnits="userSpaceOnUse" markerWidth="10" markerHeight="16" refX="10" refY="8" orient="auto"><path d="M0 0l10 8-10 8z"/></marker>
-    ${columns.map((column, i) => html`<rect class="yard" x=${14 + i * COLUMN} y="12" width="196" height=${height - 42} rx="9"/><text x=${30 + i * COLUMN} y="35" class="small">${column.at}</text>`)}
+    ${columns.map((column, i) => html`<rect class="yard" x=${14 + i * COLUMN} y="12" width="196" height=${height - 42} rx="9"/><text x=${30 + i * COLUMN} y="35" class="small">${column.at}${column.isCut && `: first ${column.stores.length} only`}</text>`)}
     ${shown.map(j => { const d = way(j.from, j.to), still = j.state !== 'running'; return html`<g key=${`${j.at} ${j.name}`} class="join ${still ? 'cutroad' : ''} ${chosen === j ? 'chosen' : ''}" onClick=${() => onPick(j)}><path class="kerb narrow" d=${d}/><path class="bed narrow" d=${d} marker-end="url(#tip)"/>${still ? html`<${Still} d=${d}/>` : html`<${Lane} d=${d} rate=${j.rate}/>`}</g>`; })}
     ${draft.to && spots[draft.from] && spots[draft.to] && html`<path class="drawn" d=${way(draft.from, draft.to)}/>`}
     ${columns.flatMap(column => column.stores.map(s => { const key = id(s), { x, y } = spots[key], name = line(s.name), marked = !chosen && (key === draft.from || key === draft.to); return html`<g class="town store ${marked ? 'marked' : ''}" data-store=${key} transform="translate(${x} ${y})">
