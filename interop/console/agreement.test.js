@@ -153,6 +153,18 @@ test('a policy lists its queues, and a refusal names the control of its form', o
   await shoot('refusal');
 });
 
+test('a move into a queue without room says how many messages stayed', options, async (t) => {
+  const site = await startAlone(t, '');
+  await site.rest('PUT', '/queues/from', {});
+  await site.rest('PUT', '/queues/small', { capacity: 5 });
+  for (let number = 0; number < 20; number++) await site.rest('POST', '/messages', { to: 'from', body: 'x' });
+  await page.goto(`${site.url}/#/store/alone/queue/from`);
+  await page.getByLabel('Destination queue or channel').fill('small');
+  await page.getByRole('button', { name: /^Move (all )?20/ }).click();
+  await page.locator('.sure .danger').click();
+  await see('5 messages sent. 15 did not move:');
+});
+
 test('a logout that fails says so', options, async (t) => {
   const site = await startAlone(t, '[[user]]\nname = "ops"\ngroups = ["admin"]\npassword = "secret"\n');
   await page.goto(site.url);

@@ -42,7 +42,7 @@ import { findStores } from './stores.js';
 const PAGE = 50;
 
 /**
- * Sends messages of a queue on, piece by piece, and says how many. It ends at the first that can't go.
+ * Sends messages of a queue on, piece by piece, and says how many. It ends after a piece with messages that can't go.
  * @param {Store} queue @param {{action: string, address?: string}} how @param {Selection[]} selections
  */
 export async function resend({ at, name }, how, selections) {
@@ -52,7 +52,11 @@ export async function resend({ at, name }, how, selections) {
     do {
       const done = await post('/dead-letters', { ...how, queue: name, ...selection, from }, at);
       resent += done.resent;
-      if (done.stuck.length) throw new Error(`${plural(resent, 'message')} sent. One failed: ${done.stuck[0].reason}`);
+      if (done.stuck.length) {
+        const rest = done.next || selection !== selections.at(-1) ? ', and the rest were not tried' : '';
+        const failed = `${count(done.stuck.length)} did not move${rest}`;
+        throw new Error(`${plural(resent, 'message')} sent. ${failed}: ${done.stuck[0].reason}`);
+      }
       from = done.next ?? undefined;
     } while (from);
   }
