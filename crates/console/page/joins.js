@@ -41,7 +41,7 @@ function NewJoin({ draft, change, brokers, onDone }) {
       <${Field} label="Event filter"><textarea rows="2" spellcheck=${false} placeholder="region = 'IT'" value=${draft.filter} onInput=${e => set('filter')(e.target.value)}></textarea></${Field}>
       ${data && draft.filter.trim() && html`<p class="state dim"><${Mark} state=${data.matching ? 'done' : 'warn'}/>${count(data.matching)} of the last ${plural(data.tried, 'event')} match.</p>`}
       <div class="pair"><${Field} label="Start from"><select value=${draft.start} onChange=${e => set('start')(e.target.value)}><option value="new">new events only</option><option value="all">all stored events</option></select></${Field}>
-        <${Field} label="Hop limit"><input class="text" type="number" min="0" max="255" value=${draft.max_hops} onInput=${e => set('max_hops')(e.target.value)}/></${Field}></div>
+        <${Field} label="Hop limit"><input class="text" type="number" required min="0" max="255" value=${draft.max_hops} onInput=${e => set('max_hops')(e.target.value)}/></${Field}></div>
       ${to.kind === 'queue' && html`<label class="check"><input type="checkbox" checked=${draft.archive} onChange=${e => set('archive')(e.target.checked)}/> Archive: record every arrival, including duplicates</label>`}</div>
     ${(data || error) && html`<div class="sheet lined"><h2>Preview</h2><${Fault} error=${error}/>
       ${data && html`<p class="what"><${Mark} state="done"/><span>${data.rate ? `About ${plural(data.rate, 'event')} per second.` : 'No events are arriving now.'}</span></p>`}
@@ -58,7 +58,7 @@ function OneJoin({ join, onDone, onClose }) {
     <div class="sheet"><p class="said">Events in <b>${line(join.source)}</b> at ${at} are copied to <b>${line(join.destination)}</b>${join.archive ? ', including duplicates' : ''}.</p>
       <p class="what"><${Mark} state=${join.state === 'running' ? 'info' : 'bad'}/><span>${join.state === 'running' ? `Running: ${count(join.rate)} per second.` : `The join is ${join.state}${join.reason && `: ${join.reason}`}. ${plural(join.lag_events, 'event')} behind.`}</span></p>
       <${Field} label="Event filter"><textarea rows="2" spellcheck=${false} value=${filter} onInput=${e => write(e.target.value)}></textarea></${Field}>
-      <${Field} label="Hop limit"><input class="text" type="number" min="0" max="255" value=${hops} onInput=${e => set(e.target.value)}/></${Field}></div>
+      <${Field} label="Hop limit"><input class="text" type="number" required min="0" max="255" value=${hops} onInput=${e => set(e.target.value)}/></${Field}></div>
     <dl class="lined"><dt>Forwarded</dt><dd>${count(join.forwarded_total)}</dd><dt>Filtered out</dt><dd>${count(join.filtered_total)}</dd><dt>Duplicates</dt><dd>${count(join.duplicate_total)}</dd></dl>
     ${manage && html`<div class="sheet lined">${action.said}<div class="buttons"><button class="btn main" disabled=${action.busy}>Save</button>
       <button type="button" class="btn" onClick=${() => action.run(() => post(`${path}/${paused ? 'resume' : 'pause'}`, {}, at), paused ? 'Join resumed.' : 'Join paused. Events wait until it is resumed.')}>${paused ? 'Resume' : 'Pause'}</button>
@@ -77,17 +77,19 @@ export function Joins({ brokers }) {
   useEffect(() => { if (data) again() }, [wanted]);
   if (!data) return html`<${Head} title="Joins" sub=${error ? '' : 'Loading …'}/><${Fault} error=${error}/>`;
   const { stores, joins } = data, seen = sites ?? mostJoined(brokers, joins), columns = yard(stores, joins, seen, around), join = joins.find(j => `${j.at} ${j.name}` === picked);
-  const shown = joins.filter(j => !around || `${j.source} ${j.destination}`.toLowerCase().includes(around.toLowerCase())).sort((a, b) => b.rate - a.rate).slice(0, 100);
+  const matching = joins.filter(j => !around || `${j.source} ${j.destination}`.toLowerCase().includes(around.toLowerCase()));
+  const shown = matching.sort((a, b) => b.rate - a.rate).slice(0, 100);
   const toggle = at => show(seen.includes(at) ? seen.filter(other => other !== at) : [...seen.slice(-2), at]);
   const choose = j => pick(`${j.at} ${j.name}`);
   return html`<${Head} title="Joins copy a channel's events to another channel or queue." sub="${plural(joins.length, 'join')}. Enter a queue or channel name to see its joins.">
       <input class="text find-here" aria-label="Filter by name" placeholder="Filter by name" value=${around} onInput=${e => look(e.target.value)}/></${Head}>
     <${Fault} error=${error}/><div class="cols joins"><div class="stack">
-      ${brokers.length > 3 && html`<div class="chips" role="group" aria-label="Brokers in the diagram">${brokers.slice(0, 12).map(at => html`<button type="button" aria-pressed=${seen.includes(at)} onClick=${() => toggle(at)}>${at}</button>`)}</div>`}
+      ${brokers.length > 3 && html`<div class="chips" role="group" aria-label="Brokers in the diagram">${brokers.slice(0, 12).map(at => html`<button type="button" aria-pressed=${seen.includes(at)} onClick=${() => toggle(at)}>${at}</button>`)}${brokers.length > 12 && html`<span class="faint">12 of ${count(brokers.length)}</span>`}</div>`}
       ${columns.length ? html`<${Yard} columns=${columns} joins=${joins} draft=${draft} chosen=${join} onPick=${choose} onDraw=${(from, to) => { pick(null); change({ ...EMPTY, from, to }) }}/>` : html`<section class="panel"><${Nothing}>No queues or channels ${around ? 'match that name' : 'yet'}. <a href="#/stores">Create one</a></${Nothing}></section>`}
       <section class="panel"><table><thead><tr><th>From</th><th>To</th><th>Filter</th><th class="num">Events /s</th><th class="num">Lag</th></tr></thead><tbody>
         ${shown.map(j => html`<tr key=${`${j.at} ${j.name}`} class=${j === join ? 'picked' : ''} onClick=${() => choose(j)}><td><button type="button" class="row" aria-pressed=${j === join}>${line(j.source)} at ${j.at}</button></td><td><${State} state=${j.state === 'running' ? 'info' : 'bad'}>${line(j.destination)}</${State}></td>
           <td class="mono dim short">${line(j.filter ?? '')}</td><td class="num">${j.state === 'running' ? count(j.rate) : '–'}</td><td class="num ${j.state === 'running' ? '' : 'bad'}">${count(j.lag_events)}</td></tr>`)}</tbody></table>
+        ${shown.length < matching.length && html`<${Nothing}>The busiest ${shown.length} of ${count(matching.length)}. Filter by name to see others.</${Nothing}>`}
         ${!shown.length && html`<${Nothing}>None defined.</${Nothing}>`}</section></div>
       ${join ? html`<${OneJoin} key=${picked} join=${join} onDone=${again} onClose=${() => pick(null)}/>` : manage && html`<${NewJoin} draft=${draft} change=${change} brokers=${brokers} onDone=${() => { again(); change(EMPTY) }}/>`}</div>`;
 }

@@ -57,8 +57,8 @@ fn check_size(bytes: u64) -> io::Result<()> {
 ///
 /// # Errors
 /// The bytes have a NUL, or are not valid in their encoding: that of their BOM, else that of their XML declaration, else UTF-8.
-pub fn text(bytes: Vec<u8>) -> io::Result<String> {
-    encoding::decode(&bytes, encoding::declared(&bytes)).map(tidy)
+pub fn text(bytes: impl AsRef<[u8]>) -> io::Result<String> {
+    encoding::decode(bytes.as_ref(), encoding::declared(bytes.as_ref())).map(tidy)
 }
 
 /// As [`text`], but a file without a BOM that is not UTF-8 is Latin-1. Java reads its properties by this rule, and PEM allows any
@@ -66,8 +66,12 @@ pub fn text(bytes: Vec<u8>) -> io::Result<String> {
 ///
 /// # Errors
 /// The bytes have a NUL, or are not valid in the encoding of their BOM.
-pub fn text_or_latin1(bytes: Vec<u8>) -> io::Result<String> {
-    encoding::decode(&bytes, if str::from_utf8(&bytes).is_ok() { UTF_8 } else { WINDOWS_1252 }).map(tidy)
+pub fn text_or_latin1(bytes: impl AsRef<[u8]>) -> io::Result<String> {
+    encoding::decode(
+        bytes.as_ref(),
+        if str::from_utf8(bytes.as_ref()).is_ok() { UTF_8 } else { WINDOWS_1252 },
+    )
+    .map(tidy)
 }
 
 /// Makes all line ends LF. Drops what joining files leaves: a BOM at the start of a line, and the Ctrl-Z of DOS at the end.
@@ -82,8 +86,8 @@ fn tidy(mut text: String) -> String {
 ///
 /// # Errors
 /// As for [`password`].
-pub fn lines(bytes: Vec<u8>) -> io::Result<Vec<String>> {
-    let text = encoding::decode(&bytes, UTF_8)?;
+pub fn lines(bytes: impl AsRef<[u8]>) -> io::Result<Vec<String>> {
+    let text = encoding::decode(bytes.as_ref(), UTF_8)?;
     let text = if text.contains('\n') { text } else { text.replace('\r', "\n") };
     Ok(text.lines().map(str::to_owned).collect())
 }
@@ -92,8 +96,8 @@ pub fn lines(bytes: Vec<u8>) -> io::Result<Vec<String>> {
 ///
 /// # Errors
 /// The bytes have a NUL, or are neither UTF-8 nor UTF-16 with a BOM. The message shows none of them.
-pub fn password(bytes: Vec<u8>) -> io::Result<String> {
-    Ok(secret(&encoding::decode(&bytes, UTF_8)?).to_owned())
+pub fn password(bytes: impl AsRef<[u8]>) -> io::Result<String> {
+    Ok(secret(&encoding::decode(bytes.as_ref(), UTF_8)?).to_owned())
 }
 
 /// A secret from a file or an environment variable. A line end after it is not part of it.

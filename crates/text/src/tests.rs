@@ -23,7 +23,7 @@ fn every_form_of_a_file_gives_the_same() {
     for form in saved("geheim ü\n") {
         assert_eq!(password(form).unwrap(), "geheim ü");
     }
-    assert_eq!(text("a\r\r\n\u{feff}b\rc\n\u{1a}".into()).unwrap(), "a\nb\nc\n");
+    assert_eq!(text("a\r\r\n\u{feff}b\rc\n\u{1a}").unwrap(), "a\nb\nc\n");
 }
 
 #[test]
@@ -52,7 +52,7 @@ fn an_encoding_is_never_guessed() {
         (b"one\n\0t\0w\0o", "line 2 contains a NUL"),
         (b"\xc4\xc5\xc6\x40\xd8\xd3", "line 1 is not valid UTF-8"),
     ] {
-        for error in [text(bytes.into()).err(), lines(bytes.into()).err(), password(bytes.into()).err()] {
+        for error in [text(bytes).err(), lines(bytes).err(), password(bytes).err()] {
             let error = error.unwrap();
             assert!(
                 error.kind() == io::ErrorKind::InvalidData && error.to_string().starts_with(cause),
@@ -76,7 +76,7 @@ fn a_stream_follows_its_bom() {
 
 #[test]
 fn a_line_keeps_a_cr_that_is_no_line_end() {
-    let read = lines("MSH|a\rPID|b\nSüd\r\n\nlast".into()).unwrap();
+    let read = lines("MSH|a\rPID|b\nSüd\r\n\nlast").unwrap();
     assert_eq!(read, ["MSH|a\rPID|b", "Süd", "", "last"]);
     assert!(lines(Vec::new()).unwrap().is_empty());
 }

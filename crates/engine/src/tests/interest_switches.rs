@@ -290,7 +290,7 @@ fn can_send_off_keeps_a_topic_local_with_or_without_an_auto_created_channel() {
             configure(&mut net, "b", |it| it.interest_rules = vec![send_rule("t/secret/#", false)]);
         }
         configure(&mut net, "b", |it| {
-            it.auto_create_channels = Vec::from_iter(has_channel.then(|| "#".into()))
+            it.auto_create_channels = Vec::from_iter(has_channel.then(|| "#".into()));
         });
         play(
             &mut net,

@@ -300,7 +300,7 @@ impl World {
         report.delivered = if rules.has(Bug::StoredIsDelivered) { report.stored } else { report.delivered };
         match site {
             NEW_HUB if rules.faults.contains(&Fault::HubLost) => {
-                self.report = Some((self.outbox.epoch(), report))
+                self.report = Some((self.outbox.epoch(), report));
             }
             _ => self.hear(rules, site, self.outbox.epoch(), report),
         }
