@@ -83,7 +83,7 @@ fn a_line_keeps_a_cr_that_is_no_line_end() {
 
 #[test]
 fn blanks_belong_to_a_password_and_are_doubted() {
-    assert_eq!(password(b"secret \r\n".to_vec()).unwrap(), "secret ");
+    assert_eq!(password(b"secret \r\n").unwrap(), "secret ");
     let doubts =
         ["secret ", "\u{a0}secret", "# ours\nsecret", "two words"].map(|it| password_doubt(it).is_some());
     assert_eq!(doubts, [true, true, true, false]);
