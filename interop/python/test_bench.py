@@ -149,8 +149,8 @@ def test_unused_addresses_cause_a_warning(broker):
     ("--ahead 5 --consumers 0 --warmup 0s --duration 100ms", 2, "--ahead requires at least one consumer"),
     ("--size 200000000 --warmup 0s --duration 1ms", 1, "a body of 200000000 bytes exceeds the limit"),
     ("--size 18446744073709551615", 2, "set --size to at most"),
-    ("--duration 10000000000000000000s", 2, "set --duration to at most"),
-    ("--warmup 10000000000000000000s", 2, "set --warmup to at most"),
+    ("--duration 10000000000000000s", 2, "set --duration to at most"),
+    ("--warmup 10000000000000000s", 2, "set --warmup to at most"),
     ("--rate 1e-300 --messages 5", 2, "set --rate to at least"),
 ])
 def test_options_that_cannot_work_are_refused(broker, options, code, error):

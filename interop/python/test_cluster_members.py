@@ -204,7 +204,7 @@ def test_members_log_in_and_talk_with_tls(make_cluster, make_broker, tmp_path, m
     log_in("app", "another password")
     assert "refuses the request to join" in last_words(second)
     log_in("admin", "a long password")
-    assert "would require no authentication" in last_words(configure(second, join, users=""))
+    assert "would require no authentication" in last_words(configure(third, join, users=""))
     assert "without TLS" in last_words(configure(second, join, tls=False))
     assert "certificate renew --host other.example" in last_words(configure(second, join, name="other.example"))
     assert first.api.must("GET", "members")["items"] == []

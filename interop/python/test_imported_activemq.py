@@ -259,7 +259,8 @@ def test_an_anonymous_user_is_no_administrator_and_ends_with_a_reload(imported, 
         broker.config.write_text(changed)
         done = broker.cli("check", broker.config)
         assert code in done.stdout + done.stderr
-    broker.config.write_text(with_password.replace('anonymous_user = "anonymous"\n', ""))
+    as_ordinary_user = with_password.replace('password = "p"\n', 'password = "p"\ngroups = []\n')
+    broker.config.write_text(as_ordinary_user.replace('anonymous_user = "anonymous"\n', ""))
     broker.api.must("POST", "config", "reload")
     for use in (lambda: broker.connect(sasl=sasl), lambda: guest.wait(guest.check, "the end of the login")):
         with pytest.raises((ConnectionError, Refused)):

@@ -64,7 +64,7 @@ def test_programs_and_devices_answer_each_other(broker):
     assert (question.payload, question.topic, question.qos) == (b"stop", "cmd/press", 2)
     assert question.properties.ResponseTopic == "$queue/ANSWERS"
     assert question.properties.UserProperty == [("urgent", "true")]
-    device.publish(question.properties.ResponseTopic, "stopped", 2, CorrelationData=question.properties.CorrelationData)
+    device.publish(question.properties.ResponseTopic, "stopped", 2, CorrelationData=bytes(question.properties.CorrelationData))
     answer = program.receiver("ANSWERS", credit=1).receive()
     assert (bytes(answer.body), answer.wire.correlation_id) == (b"stopped", "ID:question")
     proves("MQTT-4")
@@ -77,7 +77,7 @@ def test_a_binary_correlation_id_comes_back_binary_though_it_reads_as_text(broke
     device.subscribe("cmd/binary")
     program.sender("cmd/binary", capability="topic").send("ask", reply_to="BINARY", correlation_id=b"\0\0\0\1")
     asked = device.receive().properties
-    device.publish(asked.ResponseTopic, "answer", 1, CorrelationData=asked.CorrelationData)
+    device.publish(asked.ResponseTopic, "answer", 1, CorrelationData=bytes(asked.CorrelationData))
     assert program.receiver("BINARY", credit=1).receive().wire.correlation_id == b"\0\0\0\1"
 
 

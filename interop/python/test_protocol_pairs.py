@@ -55,7 +55,7 @@ class Mqtt:
         got = self.device.receive()
         more = got.properties
         assert got.topic == self.address
-        return got.payload, more.ContentType, dict(more.UserProperty), more.CorrelationData.decode(), more.ResponseTopic
+        return got.payload, more.ContentType, dict(more.UserProperty), str(more.CorrelationData, "utf-8"), more.ResponseTopic
 
 
 class Stomp:

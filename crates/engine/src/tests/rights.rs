@@ -15,7 +15,8 @@ use postroad_model::settings::{BrokerSettings, Limit, UserLimits};
 
 /// Asks for logins. The user `anonymous` is an administrator, and `jo` is none.
 pub(super) fn secure(broker: &mut Broker) {
-    let users = [("anonymous".to_owned(), vec!["admin".to_owned()]), ("jo".to_owned(), Vec::new())];
+    let users = [("anonymous", vec!["admin".to_owned()]), ("jo", Vec::new()), ("link", Vec::new())];
+    let users = users.map(|(name, groups)| (name.to_owned(), groups));
     broker.ask(Request::SetUsers(Some(users.into()))).unwrap();
 }
 
