@@ -43,7 +43,7 @@ pub(crate) struct Context {
     pub(crate) counters: BridgeCounters,
     /// The latest time that it was told.
     pub(crate) now: u64,
-    /// When output was last seen crossing the line. The server cannot answer what it has not received.
+    /// The time at which output was last seen crossing the line. The server cannot answer what it has not received.
     pub(crate) writing_at: u64,
     status: SharedStatus,
     attaches: u32,

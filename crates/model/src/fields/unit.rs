@@ -26,7 +26,7 @@ const MICROSECONDS: &[(&str, u64)] = &[
 /// Reads `250ms`, `1.5s`, `10m`, `1h`, `7d`. Without a unit only 0 is a duration.
 ///
 /// # Errors
-/// What to write.
+/// Advice on what to write.
 pub fn duration(text: &str) -> Result<Duration, String> {
     let micros = read(text, MICROSECONDS).filter(|micros| micros / 1_000 <= u64::MAX.into());
     micros
@@ -37,7 +37,7 @@ pub fn duration(text: &str) -> Result<Duration, String> {
 /// As [`duration`], in milliseconds.
 ///
 /// # Errors
-/// What to write.
+/// Advice on what to write.
 pub fn duration_ms(text: &str) -> Result<u64, String> {
     let whole = Some(duration(text)?).filter(|time| time.subsec_micros().is_multiple_of(1_000));
     whole.and_then(|time| time.as_millis().try_into().ok()).ok_or_else(|| "use whole milliseconds".to_owned())
@@ -46,7 +46,7 @@ pub fn duration_ms(text: &str) -> Result<u64, String> {
 /// Reads `512B`, `64KiB`, `1GiB` as bytes. Without a unit only 0 is a size.
 ///
 /// # Errors
-/// What to write.
+/// Advice on what to write.
 pub fn size_bytes(text: &str) -> Result<u64, String> {
     read(text, SIZES)
         .and_then(|bytes| bytes.try_into().ok())
